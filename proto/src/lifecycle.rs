@@ -10,7 +10,7 @@ use crate::name::ObjectKey;
 use crate::object::{Version, VersionEntry};
 use crate::row::archive_class;
 use crate::row::lifecycle::{LifecycleFilter, LifecycleRule, LifecycleTransition};
-use crate::state::lock;
+use crate::state::guard;
 use crate::time::TimeMs;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
@@ -221,7 +221,7 @@ impl<'a> VersionScan<'a> {
         entry: &VersionEntry,
     ) -> Option<(TimeMs, &'a LifecycleRule)> {
         if let VersionEntry::Object(version) = entry
-            && lock::check_removal(version, self.now, false).is_err()
+            && guard::check_removal(version, self.now, false).is_err()
         {
             return None;
         }

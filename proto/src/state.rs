@@ -10,13 +10,18 @@
 )]
 
 pub mod access_key;
+mod adoption;
 mod alias;
 mod attempt;
 pub mod audit;
 pub mod backend;
 pub mod blob;
 pub mod bucket;
+mod bucket_recovery;
+mod cause;
+pub mod clock;
 pub mod cluster_status;
+mod command_level;
 mod completed_call;
 pub mod context;
 pub mod copy;
@@ -27,7 +32,6 @@ pub mod expiry;
 pub mod generation;
 pub mod guard;
 pub mod identity;
-mod import;
 pub mod invariants;
 pub mod inventory;
 pub mod key;
@@ -47,6 +51,9 @@ pub mod deletion_guard;
 pub mod source_bucket;
 pub mod migration;
 mod damage;
+pub mod garbage;
+mod install;
+mod migration_changes;
 pub mod original;
 mod permit;
 pub mod pending_write_back;
@@ -55,9 +62,13 @@ pub mod pass;
 pub mod placement;
 pub mod query;
 pub mod quota;
+mod reconciliation;
+mod recovery;
 pub mod rejoin;
+mod release;
 pub mod remote;
 pub mod removal;
+mod removal_queue;
 pub mod replica;
 pub mod restore;
 mod retention;
@@ -82,6 +93,12 @@ pub mod upload;
 pub mod user;
 pub mod user_rules;
 pub mod role;
+pub mod session;
+mod site_changes;
+mod site_limits;
+mod site_tokens;
+mod unlink;
+pub mod upload_parts;
 pub mod version;
 
 #[cfg(test)]
@@ -93,8 +110,8 @@ use crate::id::{ClusterId, GroupId};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::ClusterRow;
+use crate::state::cause::Cause;
 use crate::state::context::{ApplyResult, Context, LogPosition};
-use crate::state::events::Cause;
 use crate::tables::{Reader, Tables};
 
 /// Applies the commands of one log entry in order, then deletes stored responses that have expired.
@@ -131,7 +148,7 @@ pub fn apply(
     position: LogPosition,
     command: &Command,
 ) -> Response {
-    let now = dedupe::advance_clock(tables, position.stamped_at);
+    let now = clock::advance(tables, position.stamped_at);
     let cluster = cluster(tables);
     let profile = command.operation.profile();
     let mut context = Context {
@@ -189,7 +206,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
         Operation::Attributed { attribution, operation } => {
             carry_out(context, operation).inspect(|_| {
                 member::note_creator(context, attribution, operation);
-                site::tokens::note_creator(context, attribution, operation);
+                site_tokens::note_creator(context, attribution, operation);
                 audit::record_command(context, attribution, operation);
             })
         }
@@ -230,7 +247,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
         }
         Operation::DeleteBucket { bucket } => bucket::delete(context, *bucket),
         Operation::RestoreBucket { bucket, name, owner } => {
-            deleted_bucket::restore(context, *bucket, name, *owner)
+            bucket_recovery::restore(context, *bucket, name, *owner)
         }
         Operation::ForgetDeletedBucket { bucket } => Ok(deleted_bucket::forget(context, *bucket)),
         Operation::SettleBucket { bucket, generation, empty } => {
@@ -259,12 +276,10 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
         }
         Operation::PutRole { role, policy } => role::set(context, role, policy),
         Operation::DeleteRole { name } => role::delete(context, name),
-        Operation::CreateSession { key, role } => {
-            role::create_session(context, key, role.as_deref())
-        }
-        Operation::RevokeSessions { user } => role::revoke_sessions(context, *user),
+        Operation::CreateSession { key, role } => session::create(context, key, role.as_deref()),
+        Operation::RevokeSessions { user } => session::revoke_all(context, *user),
         Operation::EnrolAccount { issuer, subject, name } => {
-            sso::enrol(context, (issuer, subject), name)
+            user::enrol(context, (issuer, subject), name)
         }
         Operation::PutInventory(new) => inventory::put(context, new),
         Operation::DeleteInventory { bucket, id } => inventory::delete(context, *bucket, id),
@@ -325,16 +340,16 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
         Operation::KeepForBackups { kept_ms } => {
             Ok(cluster_status::keep_for_backups(context, *kept_ms))
         }
-        Operation::EndReconciliation => Ok(cluster_status::end_reconciliation(context)),
+        Operation::EndReconciliation => Ok(reconciliation::end(context)),
         Operation::RequireReconciliation => {
-            cluster_status::require_reconciliation(context);
+            reconciliation::require(context);
             Ok(Response::Done)
         }
         Operation::ConfirmTime { since, now } => {
             Ok(cluster_status::confirm_time(context, *since, *now))
         }
         Operation::BeginGeneration { generation, recovered_node } => {
-            generation::begin(context, *generation, *recovered_node)
+            recovery::begin_generation(context, *generation, *recovered_node)
         }
         Operation::RegisterNode { node, incarnation, name, address, zone, region } => {
             let report = member::NodeReport { name, address, zone, region };
@@ -342,7 +357,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
         }
         Operation::ChangeMembers(change) => member::change(context, change),
         Operation::RaiseCommandLevel { command_level } => {
-            Ok(cluster_status::raise_command_level(context, *command_level))
+            Ok(command_level::raise(context, *command_level))
         }
         Operation::PauseDeletions { paused } => cluster_status::pause_deletions(context, *paused),
         Operation::PauseTransitions { paused } => {
@@ -394,7 +409,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
         Operation::PruneEpoch { generation, node, epoch, limit } => {
             epoch::prune(context, &key::epoch(*generation, *node, *epoch), *limit)
         }
-        Operation::Collected { blobs } => Ok(blob::collected(context, blobs)),
+        Operation::Collected { blobs } => Ok(garbage::collected(context, blobs)),
         Operation::PutVersion(put) => object::put(context, put),
         Operation::ReplaceMetadata(replace) => metadata::replace(context, replace),
         Operation::DeleteVersion { delete, mode } => object::delete(context, delete, *mode),
@@ -407,23 +422,23 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> ApplyResult {
         Operation::NoteDamage { copies, is_damaged } => {
             Ok(damage::note(context, copies, *is_damaged))
         }
-        Operation::TrackRetention => Ok(retention::track(context)),
+        Operation::TrackRetention => Ok(rows::retention::track(context)),
         Operation::CopyGarbage { source, copy, damaged } => {
             retention::add_copy(context, *source, *copy, damaged)
         }
-        Operation::DiscardRefused { blob } => Ok(blob::discard_refused(context, blob)),
+        Operation::DiscardRefused { blob } => Ok(garbage::discard_refused(context, blob)),
         Operation::PutCopy(copy) => placement::legacy::put_copy(context, copy),
         Operation::MoveCopy(moved) => placement::legacy::move_copy(context, moved),
         Operation::DropCopy { copy } if copy.key.form == BlobForm::Pack => {
             pack::drop_empty(context, *copy)
         }
         Operation::DropCopy { copy } => placement::legacy::drop_copy(context, *copy),
-        Operation::TrackMoveSources => Ok(move_source::track(context)),
+        Operation::TrackMoveSources => Ok(rows::move_source::track(context)),
         Operation::NoteCopyCondition { copy, is_corrupt } => {
             Ok(move_source::note_condition(context, *copy, *is_corrupt))
         }
         Operation::PostponeGarbage { blobs, ready_at } => {
-            Ok(blob::postpone(context, blobs, *ready_at))
+            Ok(garbage::postpone(context, blobs, *ready_at))
         }
         Operation::SetBlockChecksums { copy, block_checksums } => {
             copy::set_block_checksums(context, *copy, block_checksums)

@@ -20,17 +20,17 @@ use std::time::Duration;
 use tokio::time::Instant;
 use vaultaire_cases::count;
 use vaultaire_proto::planted::PlantedFault;
-use vaultaire_proto::steps;
+use vaultaire_proto::state::clock;
 use vaultaire_proto::{
-    Catalog, Clock, Command, Consistency, GroupId, NodeId, Operation, Query, Response, state,
+    Catalog, Clock, Command, Consistency, GroupId, NodeId, Operation, Query, Response, steps,
 };
-use vaultaire_simulation::bootstrap;
+use vaultaire_simulation as simulation;
 use vaultaire_simulation::disaster::Disaster;
 use vaultaire_simulation::node::{Node, NodeData, Nodes, ProcessEnd};
 use vaultaire_simulation::run::{Crash, Outcome, Plan, run};
 use vaultaire_simulation::trace::TraceMode;
 use vaultaire_simulation::world::{Backends, World};
-use vaultaire_simulation::{self as simulation, audit};
+use vaultaire_simulation::{audit, bootstrap};
 
 #[test]
 fn a_founding_repeats_bit_by_bit() {
@@ -271,7 +271,7 @@ fn a_leader_whose_clock_is_far_ahead_stamps_what_the_others_clocks_say() {
         }
         assert!(written && leads(wrong, shard));
         let replica = &ready.groups.replicas()[usize::from(shard.0)];
-        let (stamped, _) = state::dedupe::clock(&replica.table.view());
+        let (stamped, _) = clock::get(&replica.table.view());
         let now = right.wall.now();
         assert!(stamped.0.abs_diff(now.0) <= OFF_MAX_MS, "{stamped} at {now}");
     });

@@ -12,7 +12,7 @@ const PRODUCT: [&str; 5] = ["proto/", "storage/", "router/", "learner/", "node/"
 const COMMANDS: &str = "node/cli/src/commands";
 
 /// The folders whose modules still form cycles. Add none.
-pub const FOLDERS_WITH_CYCLES: [&str; 2] = ["proto/src/state", "router/src"];
+pub const FOLDERS_WITH_CYCLES: [&str; 1] = ["router/src"];
 
 /// One module's use of a sibling.
 struct Import<'source> {

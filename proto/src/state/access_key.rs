@@ -6,22 +6,9 @@ use crate::response::Response;
 use crate::row::AccessKey;
 use crate::row::identity::Entity;
 use crate::state::context::{ApplyResult, Context};
-use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::{role, rows, site, user};
-use crate::tables::{Reader, scan};
+use crate::state::{key, rows, session, site_changes};
 use crate::time::TimeMs;
-
-pub(crate) fn get(reader: &dyn Reader, id: &str) -> Result<AccessKey, Rejection> {
-    rows::get(reader, &key::access_key(id)).ok_or(Rejection::NoSuchAccessKey)
-}
-
-pub(crate) fn of_user(reader: &dyn Reader, user: UserId) -> Vec<AccessKey> {
-    scan(reader, &key::all(Prefix::AccessKey))
-        .map(|(row_key, value)| rows::decode::<AccessKey>(&row_key, &value))
-        .filter(|row| row.user == user)
-        .collect()
-}
 
 /// Adds a key without limits.
 pub(crate) fn create_plain(
@@ -45,8 +32,8 @@ pub(crate) fn create(context: &mut Context<'_>, new: AccessKey) -> ApplyResult {
     }
     // An import also brings the keys of disabled users.
     match context.origin_time {
-        Some(_) => user::get(context.tables, new.user)?,
-        None => user::get_enabled(context.tables, new.user)?,
+        Some(_) => rows::user::get(context.tables, new.user)?,
+        None => rows::user::get_enabled(context.tables, new.user)?,
     };
     let row_key = key::access_key(&new.access_key);
     if context.tables.get(&row_key).is_some() {
@@ -61,8 +48,8 @@ pub(crate) fn create(context: &mut Context<'_>, new: AccessKey) -> ApplyResult {
 
 /// Unlike a deletion and a creation, this leaves no record that looks like a revocation.
 pub(crate) fn replace(context: &mut Context<'_>, new: AccessKey) -> ApplyResult {
-    let former = get(context.tables, &new.access_key)?;
-    user::get(context.tables, new.user)?;
+    let former = rows::access_key::get(context.tables, &new.access_key)?;
+    rows::user::get(context.tables, new.user)?;
 
     let row = AccessKey {
         user: new.user,
@@ -80,7 +67,7 @@ pub(crate) fn replace(context: &mut Context<'_>, new: AccessKey) -> ApplyResult 
 }
 
 pub(crate) fn set_status(context: &mut Context<'_>, id: &str, is_inactive: bool) -> ApplyResult {
-    let row = AccessKey { is_inactive, ..get(context.tables, id)? };
+    let row = AccessKey { is_inactive, ..rows::access_key::get(context.tables, id)? };
     rows::put(context.tables, key::access_key(id), &row);
     if is_inactive {
         revoke_sessions(context, id);
@@ -96,14 +83,14 @@ pub(crate) fn revoke_sessions(context: &mut Context<'_>, id: &str) {
     rows::update(context.tables, key::access_key(id), |row: &mut AccessKey| {
         row.sessions_revoked = position;
     });
-    site::touch_entity(context, &Entity::Key(id.to_owned()));
+    site_changes::touch_entity(context, &Entity::Key(id.to_owned()));
 }
 
 /// Revokes a long-term or temporary key: no later request can use it.
 pub(crate) fn delete(context: &mut Context<'_>, id: &str) -> ApplyResult {
     let row_key = key::access_key(id);
     if context.tables.get(&row_key).is_none() {
-        return role::delete_session(context, id);
+        return session::delete(context, id);
     }
 
     context.tables.delete(&row_key);

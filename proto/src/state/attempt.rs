@@ -8,7 +8,7 @@ use crate::command::Command;
 use crate::command::retries::{Attempt, LatestRetry};
 use crate::rejection::Rejection;
 use crate::state::context::Context;
-use crate::state::{blob, key, rows};
+use crate::state::{garbage, key, rows};
 
 /// A signature is valid for 15 minutes. The rest allows for a client's clock that is ahead.
 const RETRY_KEPT_MS: u64 = 20 * 60 * 1000;
@@ -26,7 +26,7 @@ pub(super) fn admit(context: &mut Context<'_>, command: &Command) -> Result<(), 
     // A process that starts after the retry cannot have signed before it.
     if latest.is_some_and(|row| attempt.number < row.number && attempt.signed_at < row.signed_at) {
         if let Some(new_blob) = command.operation.profile().new_blob {
-            blob::discard_new(context, new_blob);
+            garbage::discard_new(context, new_blob);
         }
         return Err(Rejection::LateAttempt);
     }

@@ -11,7 +11,7 @@ use crate::response::Response;
 use crate::row::{BackendRow, BackendState, NodePhase, NodeRow, disk};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
-use crate::state::{cluster_status, generation, member, rows};
+use crate::state::{generation, member, reconciliation, rows};
 use crate::tables::Reader;
 
 /// The backend IDs of one catalog generation: more than can be added while one node is cut off from the others.
@@ -250,6 +250,6 @@ pub(crate) fn recover(
         disk: None,
     };
     rows::put(context.tables, key::backend(id), &row);
-    cluster_status::require_reconciliation(context);
+    reconciliation::require(context);
     Ok(Response::Backend(row))
 }

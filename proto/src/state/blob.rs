@@ -1,22 +1,15 @@
-//! The state transitions of a blob's row: live (referenced), garbage (to be deleted) and spent (deleted from its
-//! backend). Workers delete the blobs that these rows mark as garbage (I3). A blob that has a row never becomes live
-//! a second time (I2).
+//! Makes a blob live when a version refers to it, and releases its copies when none does any more. A pack counts its
+//! live members (I12). A blob that has a row never becomes live a second time (I2).
 
-use crate::id::BackendId;
+use crate::id::BucketId;
+use crate::id::form::Extent;
 use crate::object::{Blob, Location};
 use crate::planted::{self, PlantedFault};
-use crate::rejection::Rejection;
-use crate::response::Response;
+use crate::row::pack::PackUsage;
 use crate::row::{BlobOwner, BlobRow, BlobState, ShardBackend};
 use crate::state::context::Context;
-use crate::state::{epoch, key, move_source, pack, retention, rows};
-use crate::tables::{Reader, Tables};
+use crate::state::{garbage, key, pack, rows};
 use crate::time::TimeMs;
-
-/// Whether any copy of these bytes has a row: then the same command was applied before.
-pub fn is_known(reader: &(impl Reader + ?Sized), blob: &Blob) -> bool {
-    blob.copies.iter().any(|location| reader.get(&key::blob(*location)).is_some())
-}
 
 /// Records the first reference to new bytes.
 pub(crate) fn make_live(context: &mut Context<'_>, blob: &Blob, owner: &BlobOwner) {
@@ -25,7 +18,7 @@ pub(crate) fn make_live(context: &mut Context<'_>, blob: &Blob, owner: &BlobOwne
         let row = BlobRow { size_bytes: blob.size_bytes, crc64nvme: blob.crc64nvme, state };
         rows::put(context.tables, key::blob(*location), &row);
         if let Some(place) = location.in_pack() {
-            pack::enter(context, place, owner.bucket());
+            enter_pack(context, place, owner.bucket());
         }
         let row_key = key::shard_backend(location.backend);
         rows::update::<ShardBackend>(context.tables, row_key, |backend| {
@@ -56,9 +49,9 @@ pub(super) fn release_into(context: &mut Context<'_>, blob: &Blob, state: &BlobS
         match location.in_pack() {
             Some(place) => {
                 context.tables.delete(&key::blob(*location));
-                pack::leave(context, place, garbage);
+                leave_pack(context, place, garbage);
             }
-            None => make_garbage(context.tables, *location, blob, garbage),
+            None => garbage::add(context.tables, *location, blob, garbage),
         }
         let row_key = key::shard_backend(location.backend);
         rows::update::<ShardBackend>(context.tables, row_key, |backend| {
@@ -66,42 +59,6 @@ pub(super) fn release_into(context: &mut Context<'_>, blob: &Blob, state: &BlobS
             backend.live_bytes = backend.live_bytes.saturating_sub(blob.size_bytes);
         });
     }
-}
-
-/// Turns bytes that were never visible into garbage that can be deleted at once. If their write epoch is closed, they
-/// get no row: the epoch's sweep deletes them, and a blob row could outlive the epoch's row.
-pub(crate) fn discard_new(context: &mut Context<'_>, blob: &Blob) {
-    let ready_at = retention::due_time_of_unused(context, context.now);
-    discard(context, blob, ready_at);
-}
-
-fn discard(context: &mut Context<'_>, blob: &Blob, ready_at: TimeMs) {
-    for location in &blob.copies {
-        if epoch::is_open(context.tables, &location.key) {
-            let state = BlobState::garbage(ready_at, false);
-            make_garbage(context.tables, *location, blob, state);
-        }
-    }
-}
-
-/// `Done` confirms that nothing refers to the bytes, so that their writer may delete them.
-pub(crate) fn discard_refused(context: &mut Context<'_>, blob: &Blob) -> Response {
-    for location in &blob.copies {
-        match rows::get::<BlobRow>(context.tables, &key::blob(*location)).map(|row| row.state) {
-            None | Some(BlobState::Spent) => {}
-            Some(BlobState::Garbage { ready_at, moved: false, .. }) if ready_at <= context.now => {}
-            // A delayed duplicate of the refused command was accepted.
-            Some(BlobState::Live(_) | BlobState::Pack(_) | BlobState::Garbage { .. }) => {
-                return Response::Rejected(Rejection::Unknown);
-            }
-        }
-    }
-
-    if !is_known(context.tables, blob) {
-        // No backup refers to these bytes, so their retention has always expired.
-        discard(context, blob, TimeMs(0));
-    }
-    Response::Done
 }
 
 /// Changes which version or part live bytes belong to.
@@ -113,71 +70,50 @@ pub(crate) fn set_owner(context: &mut Context<'_>, blob: &Blob, owner: &BlobOwne
     }
 }
 
-/// Whether a backend is lost or removed. Nothing can be read or deleted there, and no new bytes are
-/// accepted for it. So a blob's row can be dropped without its key being taken for a new one (I2).
-pub(crate) fn is_gone(reader: &dyn Reader, backend: BackendId) -> bool {
-    rows::get::<ShardBackend>(reader, &key::shard_backend(backend))
-        .is_some_and(|row| row.state.is_gone())
+/// Counts a member that has become live. A pack without a row was found on its backend after a catalog rollback.
+pub(super) fn enter_pack(
+    context: &mut Context<'_>,
+    (pack, extent): (Location, Extent),
+    bucket: BucketId,
+) {
+    let found =
+        PackUsage { shrunk: Some(context.now), is_found: true, ..pack::unused(context, bucket) };
+    let found = BlobRow { size_bytes: 0, crc64nvme: 0, state: BlobState::Pack(found) };
+    let mut row = rows::get(context.tables, &key::blob(pack)).unwrap_or(found);
+    row.size_bytes = row.size_bytes.max(extent.range().end);
+    if let BlobState::Pack(usage) = &mut row.state {
+        usage.live_members = usage.live_members.saturating_add(1);
+        usage.live_bytes = usage.live_bytes.saturating_add(extent.size_bytes.into());
+    }
+    rows::put(context.tables, key::blob(pack), &row);
 }
 
-pub(super) fn make_garbage(
-    tables: &mut dyn Tables,
-    location: Location,
-    blob: &Blob,
-    state: BlobState,
+/// Counts a member that is no longer live. After the last one, the pack gets the state `garbage`. A pack that was
+/// found after a rollback waits for [`drop_empty`] instead, since more of its members may be found.
+pub(super) fn leave_pack(
+    context: &mut Context<'_>,
+    (pack, extent): (Location, Extent),
+    mut garbage: BlobState,
 ) {
-    let BlobState::Garbage { ready_at, .. } = state else {
+    let now = context.now;
+    let is_recorded_move = matches!(garbage, BlobState::Garbage { moved: true, .. })
+        && rows::retention::is_tracked(context.tables);
+
+    let left = rows::pack::update(context, pack, |usage| {
+        usage.has_only_moves = is_recorded_move && !usage.may_have_deleted_members();
+        usage.live_members = usage.live_members.saturating_sub(1);
+        usage.live_bytes = usage.live_bytes.saturating_sub(extent.size_bytes.into());
+        usage.shrunk.get_or_insert(now);
+    });
+    let is_dead = |usage: &PackUsage| {
+        usage.live_members <= u32::from(planted::is(PlantedFault::PackCollectedEarly))
+    };
+    let Some((whole, usage)) = left.filter(|(_, usage)| is_dead(usage) && !usage.is_found) else {
         return;
     };
-    if is_gone(tables, location.backend) {
-        tables.delete(&key::blob(location));
-        move_source::forget(tables, location);
-        return;
+
+    if let BlobState::Garbage { bucket, .. } = &mut garbage {
+        *bucket = usage.has_only_moves.then_some(usage.bucket);
     }
-    let row = BlobRow { size_bytes: blob.size_bytes, crc64nvme: blob.crc64nvme, state };
-    rows::put(tables, key::blob(location), &row);
-    tables.put(key::garbage(ready_at, location), Vec::new());
-}
-
-/// Delays the deletion of garbage, and never advances it. Other locations are skipped.
-pub(crate) fn postpone(
-    context: &mut Context<'_>,
-    locations: &[Location],
-    until: TimeMs,
-) -> Response {
-    for location in locations {
-        let row_key = key::blob(*location);
-        let Some(mut row) = rows::get::<BlobRow>(context.tables, &row_key) else { continue };
-        let BlobState::Garbage { ready_at, .. } = &mut row.state else { continue };
-
-        context.tables.delete(&key::garbage(*ready_at, *location));
-        *ready_at = until.max(*ready_at);
-        context.tables.put(key::garbage(*ready_at, *location), Vec::new());
-        rows::put(context.tables, row_key, &row);
-    }
-    Response::Done
-}
-
-/// Records that garbage was deleted from its backend, or that the backend is gone. Locations that
-/// are not garbage are skipped.
-pub(crate) fn collected(context: &mut Context<'_>, locations: &[Location]) -> Response {
-    for location in locations {
-        let row_key = key::blob(*location);
-        let Some(row) = rows::get::<BlobRow>(context.tables, &row_key) else {
-            continue;
-        };
-        let BlobState::Garbage { ready_at, .. } = row.state else {
-            continue;
-        };
-        context.tables.delete(&key::garbage(ready_at, *location));
-        move_source::forget(context.tables, *location);
-
-        let gone = is_gone(context.tables, location.backend);
-        if gone || epoch::is_swept(context.tables, &location.key) {
-            context.tables.delete(&row_key);
-        } else {
-            rows::put(context.tables, row_key, &BlobRow { state: BlobState::Spent, ..row });
-        }
-    }
-    Response::Done
+    garbage::add(context.tables, pack, &whole, garbage);
 }

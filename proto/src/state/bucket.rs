@@ -1,10 +1,12 @@
 //! Creates, changes and deletes buckets in the control group. A change takes effect only when every shard has applied
 //! it. Until then the row is *unsettled*, and a worker pushes it to the shards again if the proposing node crashes.
 
+pub(crate) mod import;
+
 use crate::command::NewBucket;
 use crate::command::changes::BucketChange;
 use crate::id::{BucketId, UserId};
-use crate::level::EVALUATOR_LEVEL;
+use crate::level::{DEFAULT_BACKUPS_LEVEL, EVALUATOR_LEVEL};
 use crate::name::BucketName;
 use crate::object::guards::Grantee;
 use crate::rejection::Rejection;
@@ -25,40 +27,18 @@ use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
 use crate::state::{
-    cluster_status, deleted_bucket, generation, import, inventory, named_key, rows, site,
-    source_bucket, switchover, user_rules,
+    adoption, bucket, cluster_status, deleted_bucket, generation, inventory, named_key, rows,
+    site_changes, site_limits,
 };
-use crate::tables::{Reader, scan};
+use crate::tables::Reader;
 
 const FORMER_OWNERS_KEPT: usize = 100;
-
-/// The bucket that has this name now.
-pub fn by_name(reader: &(impl Reader + ?Sized), name: &BucketName) -> Option<Bucket> {
-    let id = reader.get(&key::bucket_by_name(name.as_str()))?;
-    let id: [u8; 8] = id.as_ref().try_into().ok()?;
-    rows::get(reader, &key::bucket(BucketId(u64::from_be_bytes(id))))
-}
-
-/// The settings of a bucket that are stored separately from its main row.
-pub fn extras(reader: &dyn Reader, id: BucketId) -> BucketExtras {
-    rows::get(reader, &key::bucket_extras(id)).unwrap_or_default()
-}
-
-/// The buckets of a user, by name.
-pub fn of_owner(reader: &dyn Reader, owner: UserId) -> Vec<Bucket> {
-    scan(reader, &key::bucket_by_owner(owner, ""))
-        .filter_map(|(_, id)| {
-            let id: [u8; 8] = id.as_ref().try_into().ok()?;
-            rows::get(reader, &key::bucket(BucketId(u64::from_be_bytes(id))))
-        })
-        .collect()
-}
 
 pub(crate) fn create(context: &mut Context<'_>, new: &NewBucket) -> ApplyResult {
     match new.rules.as_ref().and_then(|(rules, _)| rules.adoption) {
         None => {
-            if by_name(context.tables, &new.name).is_none() {
-                site::rules::check_room(context.tables, new.name.as_str())?;
+            if rows::bucket::by_name(context.tables, &new.name).is_none() {
+                site_limits::check_room(context.tables, new.name.as_str())?;
             }
             add(context, new).map(Response::Bucket)
         }
@@ -71,7 +51,7 @@ pub(crate) fn create(context: &mut Context<'_>, new: &NewBucket) -> ApplyResult 
 pub(super) fn add(context: &mut Context<'_>, new: &NewBucket) -> Result<Bucket, Rejection> {
     let (name, owner) = (&new.name, new.owner);
     rows::get::<User>(context.tables, &key::user(owner)).ok_or(Rejection::NoSuchUser)?;
-    if let Some(former) = by_name(context.tables, name) {
+    if let Some(former) = rows::bucket::by_name(context.tables, name) {
         return Err(match (former.owner == owner, former.phase) {
             (true, BucketPhase::Deleting) => Rejection::OperationAborted,
             (true, BucketPhase::Open | BucketPhase::Deleted) => Rejection::BucketAlreadyOwnedByYou,
@@ -92,7 +72,7 @@ pub(super) fn add(context: &mut Context<'_>, new: &NewBucket) -> Result<Bucket, 
     Ok(row)
 }
 
-pub(super) fn add_to_indexes(context: &mut Context<'_>, row: &Bucket) {
+pub(crate) fn add_to_indexes(context: &mut Context<'_>, row: &Bucket) {
     let id = row.id.0.to_be_bytes();
     context.tables.put(key::bucket_by_name(row.name.as_str()), id.to_vec());
     context.tables.put(key::bucket_by_owner(row.owner, row.name.as_str()), id.to_vec());
@@ -104,8 +84,8 @@ pub(crate) fn change(
     id: BucketId,
     change: &BucketChange,
 ) -> ApplyResult {
-    let row = open_bucket(context, id)?;
-    source_bucket::check_change(context, &row, change)?;
+    let row = rows::bucket::get_open(context, id)?;
+    adoption::check_change(context, &row, change)?;
     let mut rules = row.rules;
     let subject = SubjectKind::Bucket.named(row.name.as_str());
     match change {
@@ -133,7 +113,7 @@ pub(crate) fn change(
         BucketChange::Compression(compresses) => rules.compresses = *compresses,
         BucketChange::Packing(packing) => rules.packing = *packing,
         BucketChange::SetFunction { name, function } => {
-            let mut functions = extras(context.tables, id).functions;
+            let mut functions = rows::bucket::extras(context.tables, id).functions;
             functions.retain(|other| other.name != *name);
             functions.extend(function.clone());
             functions.sort_by(|one, other| one.name.cmp(&other.name));
@@ -143,14 +123,14 @@ pub(crate) fn change(
             change_extras(context, id, |extras| extras.functions = functions);
         }
         BucketChange::SetFunctionInput { name, input } => {
-            let mut functions = extras(context.tables, id).functions;
+            let mut functions = rows::bucket::extras(context.tables, id).functions;
             let function = functions.iter_mut().find(|function| function.name == *name);
             function.ok_or(Rejection::Malformed)?.input = *input;
             change_extras(context, id, |extras| extras.functions = functions);
         }
         BucketChange::Owner(owner) => return transfer(context, row, *owner),
         BucketChange::Import { record, settings } => {
-            return import::apply(context, row, record, settings);
+            return bucket::import::apply(context, row, record, settings);
         }
         BucketChange::Sharing(settings) => {
             change_extras(context, id, |extras| extras.sharing = *settings);
@@ -163,15 +143,18 @@ pub(crate) fn change(
         }
         BucketChange::Lock(lock) => rules.lock = Some(*lock),
         BucketChange::Acl(acl) => {
-            let former = extras(context.tables, id).acl.map(|acl| acl.grants).unwrap_or_default();
-            if !acl.as_ref().is_some_and(|acl| site::is_addition(&former, &acl.grants)) {
-                site::restate_empty_set(context, subject.clone());
+            let former = rows::bucket::extras(context.tables, id)
+                .acl
+                .map(|acl| acl.grants)
+                .unwrap_or_default();
+            if !acl.as_ref().is_some_and(|acl| site_changes::is_addition(&former, &acl.grants)) {
+                site_changes::restate_empty_set(context, subject.clone());
             }
             change_extras(context, id, |extras| extras.acl.clone_from(acl));
         }
         BucketChange::Lifecycle(new) | BucketChange::TieringLifecycle(new) => {
-            if extras(context.tables, id).lifecycle == *new {
-                site::restate_settings(context, &subject, change);
+            if rows::bucket::extras(context.tables, id).lifecycle == *new {
+                site_changes::restate_settings(context, &subject, change);
                 return Ok(Response::Bucket(row));
             }
             change_extras(context, id, |extras| extras.lifecycle.clone_from(new));
@@ -221,7 +204,7 @@ pub(crate) fn change(
             rules.has_replication |= !new.rules.is_empty();
         }
         BucketChange::BlockWrites(until) => {
-            switchover::note_replaced_block(context, Some(id));
+            rows::switchover::note_replaced_block(context, Some(id));
             rules.switchover_until = *until;
         }
         BucketChange::AllowStaleReads(until) => rules.stale_reads_until = *until,
@@ -231,7 +214,7 @@ pub(crate) fn change(
         }
     }
 
-    site::restate_settings(context, &subject, change);
+    site_changes::restate_settings(context, &subject, change);
     Ok(put_changed(context, Bucket { rules, ..row }))
 }
 
@@ -258,7 +241,7 @@ pub(super) fn transfer(context: &mut Context<'_>, mut row: Bucket, owner: UserId
     }
 
     row.owner = owner;
-    row.rules.has_quota |= user_rules::of(context.tables, owner).quota != Quota::default();
+    row.rules.has_quota |= rows::user_rules::of(context.tables, owner).quota != Quota::default();
     Ok(put_changed(context, row))
 }
 
@@ -269,7 +252,7 @@ fn former_owners_after_transfer(reader: &dyn Reader, row: &Bucket, owner: UserId
         return Vec::new();
     }
 
-    let mut users = extras(reader, row.id).former_owners;
+    let mut users = rows::bucket::extras(reader, row.id).former_owners;
     users.push(row.owner);
     users.retain(|user| *user != owner);
     if users.len() > FORMER_OWNERS_KEPT {
@@ -299,19 +282,19 @@ pub(crate) fn set_access(
     id: BucketId,
     change: impl FnOnce(&mut BucketExtras),
 ) -> ApplyResult {
-    let row = open_bucket(context, id)?;
+    let row = rows::bucket::get_open(context, id)?;
     let extras = change_extras(context, id, change);
     Ok(put_changed(context, Bucket { has_policy: !extras.policy.is_empty(), ..row }))
 }
 
 /// Records the time of a change, so that an import of an older export does not undo it.
 pub(crate) fn set_policy(context: &mut Context<'_>, id: BucketId, policy: &str) -> ApplyResult {
-    let name = open_bucket(context, id)?.name.to_string();
+    let name = rows::bucket::get_open(context, id)?.name.to_string();
 
-    site::restate(context, SubjectKind::Bucket.named(&name), field::POLICY);
+    site_changes::restate(context, SubjectKind::Bucket.named(&name), field::POLICY);
 
     // Deleting a policy that does not exist must not delete that of another region.
-    let had_policy = !extras(context.tables, id).policy.is_empty();
+    let had_policy = !rows::bucket::extras(context.tables, id).policy.is_empty();
     if had_policy || !policy.is_empty() || context.origin_time.is_some() {
         let event = if policy.is_empty() { Event::Deleted } else { Event::Changed };
         revision::note(context, Entity::BucketPolicy(name), event);
@@ -324,7 +307,7 @@ pub(crate) fn set_cors(context: &mut Context<'_>, id: BucketId, rules: &[CorsRul
     let response = set_extras(context, id, |extras| extras.cors = rules.to_vec())?;
 
     if let Some(row) = rows::get::<Bucket>(context.tables, &key::bucket(id)) {
-        site::restate(context, SubjectKind::Bucket.named(row.name.as_str()), field::CORS);
+        site_changes::restate(context, SubjectKind::Bucket.named(row.name.as_str()), field::CORS);
     }
     Ok(response)
 }
@@ -334,19 +317,19 @@ pub(crate) fn set_public_access(
     id: BucketId,
     block: PublicAccessBlock,
 ) -> ApplyResult {
-    let subject = SubjectKind::Bucket.named(open_bucket(context, id)?.name.as_str());
-    site::restate(context, subject, field::PUBLIC_ACCESS);
+    let subject = SubjectKind::Bucket.named(rows::bucket::get_open(context, id)?.name.as_str());
+    site_changes::restate(context, subject, field::PUBLIC_ACCESS);
     set_access(context, id, |extras| extras.public_access = Some(block))
 }
 
-pub(super) fn change_extras(
+pub(crate) fn change_extras(
     context: &mut Context<'_>,
     id: BucketId,
     change: impl FnOnce(&mut BucketExtras),
 ) -> BucketExtras {
-    let mut extras = extras(context.tables, id);
+    let mut extras = rows::bucket::extras(context.tables, id);
     change(&mut extras);
-    site::touch_bucket(context, id);
+    site_changes::touch_bucket(context, id);
     let row_key = key::bucket_extras(id);
     if extras == BucketExtras::default() {
         context.tables.delete(&row_key);
@@ -369,7 +352,7 @@ pub(crate) fn create_for_log(context: &mut Context<'_>) -> Response {
 }
 
 fn new_row(context: &Context<'_>, name: BucketName, owner: UserId, region: &str) -> Bucket {
-    let has_quota = user_rules::of(context.tables, owner).quota != Quota::default();
+    let has_quota = rows::user_rules::of(context.tables, owner).quota != Quota::default();
     Bucket {
         id: BucketId(context.position_number()),
         name,
@@ -392,8 +375,8 @@ pub(crate) fn set_versioning(
     id: BucketId,
     versioning: Versioning,
 ) -> ApplyResult {
-    let row = open_bucket(context, id)?;
-    source_bucket::refuse_adopted(&row)?;
+    let row = rows::bucket::get_open(context, id)?;
+    adoption::refuse_adopted(&row)?;
     if versioning == Versioning::Off {
         return Err(Rejection::Malformed);
     }
@@ -402,7 +385,7 @@ pub(crate) fn set_versioning(
         return Err(Rejection::ObjectLocked);
     }
     if versioning == Versioning::Suspended
-        && !extras(context.tables, id).replication.rules.is_empty()
+        && !rows::bucket::extras(context.tables, id).replication.rules.is_empty()
     {
         return Err(Rejection::Replicating);
     }
@@ -423,32 +406,21 @@ pub(crate) fn set_copies(
     if copies.is_some_and(|copies| !counts.contains(&copies.count)) {
         return Err(Rejection::Malformed);
     }
-    let row = Bucket { copies, ..open_bucket(context, id)? };
+    let row = Bucket { copies, ..rows::bucket::get_open(context, id)? };
     rows::put(context.tables, key::bucket(id), &row);
     Ok(Response::Bucket(row))
 }
 
 /// Begins the deletion of a bucket. An adopted bucket is refused, because the shards would report it as empty.
 pub(crate) fn delete(context: &mut Context<'_>, id: BucketId) -> ApplyResult {
-    let row = open_bucket(context, id)?;
-    source_bucket::refuse_adopted(&row)?;
+    let row = rows::bucket::get_open(context, id)?;
+    adoption::refuse_adopted(&row)?;
     Ok(begin_deletion(context, row))
 }
 
 /// Shards stop creating, then report whether they are empty.
 pub(super) fn begin_deletion(context: &mut Context<'_>, row: Bucket) -> Response {
     put_changed(context, Bucket { phase: BucketPhase::Deleting, ..row })
-}
-
-pub(super) fn open_bucket(context: &Context<'_>, id: BucketId) -> Result<Bucket, Rejection> {
-    let row: Bucket = rows::get(context.tables, &key::bucket(id)).ok_or(Rejection::NoSuchBucket)?;
-    match row.phase {
-        BucketPhase::Deleted => Err(Rejection::NoSuchBucket),
-        BucketPhase::Deleting => Err(Rejection::OperationAborted),
-        // One change at a time: the next would have to wait for the same shards anyway.
-        BucketPhase::Open if !row.settled => Err(Rejection::OperationAborted),
-        BucketPhase::Open => Ok(row),
-    }
 }
 
 /// Records that every shard has applied `generation`. If the bucket is being deleted, it is now
@@ -483,7 +455,7 @@ pub(super) fn end_deletion(context: &mut Context<'_>, row: Bucket) -> Response {
 
     context.tables.delete(&key::bucket_by_name(row.name.as_str()));
     context.tables.delete(&key::bucket_by_owner(row.owner, row.name.as_str()));
-    import::delete_other_extras(context, row.id);
+    bucket::import::delete_other_extras(context, row.id);
     inventory::delete_all(context, row.id);
     put_changed(context, Bucket { phase: BucketPhase::Deleted, ..row })
 }
@@ -505,14 +477,28 @@ pub(crate) fn renew(context: &mut Context<'_>) {
     }
 }
 
-pub(super) fn put_changed(context: &mut Context<'_>, row: Bucket) -> Response {
-    let generation = row.generation.saturating_add(generation::bucket_step(context));
+pub(crate) fn put_changed(context: &mut Context<'_>, row: Bucket) -> Response {
+    let generation = row.generation.saturating_add(generation_step(context));
     put_unsettled(context, Bucket { generation, settled: false, ..row })
 }
 
 fn put_unsettled(context: &mut Context<'_>, row: Bucket) -> Response {
     context.tables.put(key::bucket_unsettled(row.id), Vec::new());
     rows::put(context.tables, key::bucket(row.id), &row);
-    site::touch_bucket(context, row.id);
+    site_changes::touch_bucket(context, row.id);
     Response::Bucket(row)
+}
+
+/// More changes than a restore can lose of one bucket.
+const LOST_CHANGES_MAX: u64 = 1 << 14;
+
+/// How far a change raises the generation of a bucket. The labels stored with blobs identify a configuration by that
+/// number, so a change after a restore must not get the number of a lost one, even of an earlier restore.
+pub(crate) fn generation_step(context: &Context<'_>) -> u64 {
+    let status = cluster_status::get(context.tables);
+    if status.unreconciled_since.is_none() || status.command_level < DEFAULT_BACKUPS_LEVEL {
+        return 1;
+    }
+
+    LOST_CHANGES_MAX.saturating_add(context.now.0 % LOST_CHANGES_MAX)
 }

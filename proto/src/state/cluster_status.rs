@@ -1,14 +1,13 @@
-//! Changes cluster-wide state in the control group: the command level, paused deletions and transitions, backup
-//! settings, the maintenance window and corrections of the cluster's time.
+//! Changes cluster-wide state in the control group: paused deletions and transitions, backup settings, the maintenance
+//! window and corrections of the cluster's time.
 
 use crate::id::BucketId;
-use crate::level::{EVALUATOR_LEVEL, IDENTITY_LEVEL, MIRROR_LEVEL};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::ClusterStatus;
 use crate::row::time_gap::TimeGap;
 use crate::state::context::{ApplyResult, Context};
-use crate::state::{dedupe, key, remote, rows, site, sso};
+use crate::state::{clock, key, rows};
 use crate::tables::Reader;
 use crate::time::TimeMs;
 
@@ -22,36 +21,6 @@ pub fn get(reader: &(impl Reader + ?Sized)) -> ClusterStatus {
     rows::get(reader, &key::cluster_status()).unwrap_or_default()
 }
 
-/// Records that every node supports this command level. The level never falls.
-pub(crate) fn raise_command_level(context: &mut Context<'_>, command_level: u32) -> Response {
-    let mut status = get(context.tables);
-    if status.command_level < EVALUATOR_LEVEL && command_level >= EVALUATOR_LEVEL {
-        status.evaluator_revision = context.position_number();
-    }
-
-    let enables_identities =
-        status.command_level < IDENTITY_LEVEL && command_level >= IDENTITY_LEVEL;
-    let enables_mirroring = status.command_level < MIRROR_LEVEL && command_level >= MIRROR_LEVEL;
-    let is_restored = status.unreconciled_since.is_some();
-    let response = put(
-        context,
-        ClusterStatus { command_level: status.command_level.max(command_level), ..status },
-    );
-
-    if enables_identities {
-        sso::copy_all_to_rules(context);
-    }
-    // The backup of an older release is restored at its own level.
-    if enables_identities && is_restored {
-        remote::mark_paused_as_restored(context);
-    }
-    if enables_mirroring {
-        site::mirroring::refresh(context);
-        site::fill_if_restored(context);
-    }
-    response
-}
-
 /// Pauses or resumes deletions. A repeated pause keeps the time of the first.
 pub(crate) fn pause_deletions(context: &mut Context<'_>, paused: bool) -> ApplyResult {
     let status = get(context.tables);
@@ -60,20 +29,6 @@ pub(crate) fn pause_deletions(context: &mut Context<'_>, paused: bool) -> ApplyR
     }
     let since = status.deletions_paused_at.unwrap_or(context.now);
     Ok(put(context, ClusterStatus { deletions_paused_at: paused.then_some(since), ..status }))
-}
-
-/// Suspends deletions until [`end_reconciliation`]: a blob without a row may be an object that a lost node has
-/// acknowledged.
-pub(crate) fn require_reconciliation(context: &mut Context<'_>) {
-    remote::forget_notes(context);
-    let status = get(context.tables);
-    put(context, ClusterStatus { unreconciled_since: Some(context.now), ..status });
-}
-
-/// Ends the suspension of deletions after a recovery. An operator's pause stays in effect.
-pub(crate) fn end_reconciliation(context: &mut Context<'_>) -> Response {
-    let status = get(context.tables);
-    put(context, ClusterStatus { unreconciled_since: None, ..status })
 }
 
 pub(crate) fn keep_for_backups(context: &mut Context<'_>, kept_ms: u64) -> Response {
@@ -123,7 +78,7 @@ pub(crate) fn confirm_time(context: &mut Context<'_>, since: TimeMs, now: TimeMs
     status.time_gaps.push(TimeGap { since, until, behind_ms });
     let surplus = status.time_gaps.len().saturating_sub(GAPS_MAX);
     status.time_gaps.drain(..surplus);
-    dedupe::advance_clock(context.tables, now);
+    clock::advance(context.tables, now);
     put(context, status)
 }
 
@@ -188,7 +143,7 @@ mod tests {
         for (stamped, written) in [(9, 9), (10, 40), (11, 11), (41, 41)] {
             assert_eq!(written_at(TimeMs(stamped * DAY), &gaps), TimeMs(written * DAY));
         }
-        assert_eq!(dedupe::clock(&control.tables).0, TimeMs(40 * DAY));
+        assert_eq!(clock::get(&control.tables).0, TimeMs(40 * DAY));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::Settings;
 use crate::site::subject::Subject;
-use crate::state::events::Cause;
+use crate::state::cause::Cause;
 use crate::state::generation;
 use crate::tables::Tables;
 use crate::time::TimeMs;

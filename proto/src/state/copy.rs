@@ -12,7 +12,7 @@ use crate::state::{key, manifest, rows, version};
 use crate::tables::Reader;
 
 /// Gives a blob its new copies, if it still has exactly those that the proposer saw.
-pub(super) fn compare_and_set(blob: &mut Blob, moved: &MovedBlob) -> Result<(), Rejection> {
+pub(crate) fn compare_and_set(blob: &mut Blob, moved: &MovedBlob) -> Result<(), Rejection> {
     if BTreeSet::from_iter(&blob.copies) != BTreeSet::from_iter(&moved.from) {
         return Err(Rejection::Superseded);
     }

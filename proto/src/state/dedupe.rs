@@ -11,9 +11,9 @@ use crate::planted::{self, PlantedFault};
 use crate::rejection::{Rejection, Retry};
 use crate::response::{RememberedAnswer, Response};
 use crate::state::context::{ApplyResult, Context};
-use crate::state::{blob, key, rows, tombstone};
+use crate::state::{clock, garbage, key, rows, tombstone};
 use crate::stored::Stored;
-use crate::tables::{Reader, Tables};
+use crate::tables::Tables;
 use crate::time::TimeMs;
 
 /// Expired rows that are deleted per command of an entry: as many as a command can add at most
@@ -25,32 +25,6 @@ const BATCH_COMMANDS: usize = 64;
 
 /// How long the proposer of a new blob may still be waiting. A later duplicate finds the blob's row.
 const PROPOSER_WAIT_MS: u64 = 60 * 1000;
-
-/// Moves the group's clock forward to `stamped_at`, never backward, and returns the time.
-pub fn advance_clock(tables: &mut dyn Tables, stamped_at: TimeMs) -> TimeMs {
-    let (last, expired_until) = clock(tables);
-    let now = last.max(stamped_at);
-    if now > last {
-        put_clock(tables, now, expired_until);
-    }
-    now
-}
-
-/// The group's time, and the expiry time up to which remembered answers were deleted.
-pub fn clock(reader: &(impl Reader + ?Sized)) -> (TimeMs, TimeMs) {
-    let row_key = key::clock();
-    let Some(value) = reader.get(&row_key) else {
-        return (TimeMs(0), TimeMs(0));
-    };
-    let time = |bytes: &[u8]| bytes.try_into().ok().map(|time| TimeMs(u64::from_be_bytes(time)));
-    let times = value.split_at_checked(8).and_then(|(now, until)| Some((time(now)?, time(until)?)));
-    times.unwrap_or_else(|| rows::damaged(&row_key, "it has not 16 bytes"))
-}
-
-/// Two times, big-endian.
-fn put_clock(tables: &mut dyn Tables, now: TimeMs, expired_until: TimeMs) {
-    tables.put(key::clock(), [now, expired_until].map(|time| time.0.to_be_bytes()).concat());
-}
 
 /// Executes a command unless it was answered before or is past its deadline.
 ///
@@ -72,10 +46,10 @@ pub(crate) fn once(
     let repeated = answered.filter(|row| Some(row.digest) == digest && applies_to(row, command));
     let new_blob = command.operation.profile().new_blob;
     if let Some(new_blob) = new_blob
-        && blob::is_known(context.tables, new_blob)
+        && garbage::is_known(context.tables, new_blob)
     {
         if planted::is(PlantedFault::DedupeCollects) {
-            blob::discard_new(context, new_blob);
+            garbage::discard_new(context, new_blob);
         }
         return repeated.map_or(Response::Rejected(Rejection::Unknown), |row| row.response);
     }
@@ -88,7 +62,7 @@ pub(crate) fn once(
         return Response::Rejected(Rejection::Expired);
     }
     if let (Some(new_blob), Some(row)) = (new_blob, &repeated) {
-        blob::discard_new(context, new_blob);
+        garbage::discard_new(context, new_blob);
         return row.response.clone();
     }
     let response = execute(context, command).unwrap_or_else(Response::Rejected);
@@ -136,7 +110,7 @@ fn remember(context: &mut Context<'_>, command: &Command, digest: [u8; 16], resp
 
 /// Like [`delete_expired`], but lets rows accumulate, because a scan costs much more than a deletion.
 pub(super) fn delete_expired_batch(tables: &mut dyn Tables, commands: usize) {
-    let (now, expired_until) = clock(tables);
+    let (now, expired_until) = clock::get(tables);
     if now >= expired_until.plus_ms(BATCH_DELAY_MS) {
         delete_expired(tables, commands.max(BATCH_COMMANDS));
     }
@@ -144,7 +118,7 @@ pub(super) fn delete_expired_batch(tables: &mut dyn Tables, commands: usize) {
 
 /// Deletes remembered answers that have expired, up to a limit that grows with `commands`.
 pub fn delete_expired(tables: &mut dyn Tables, commands: usize) {
-    let (now, expired_until) = clock(tables);
+    let (now, expired_until) = clock::get(tables);
     let limit = commands.saturating_mul(EXPIRED_PER_COMMAND);
     // Starting where the last call stopped avoids the tombstones of the rows it deleted.
     let from = key::expiry(expired_until, &[]);
@@ -165,7 +139,7 @@ pub fn delete_expired(tables: &mut dyn Tables, commands: usize) {
         tables.delete(row_key);
     }
     if reached > expired_until {
-        put_clock(tables, now, reached);
+        clock::put(tables, now, reached);
     }
 }
 

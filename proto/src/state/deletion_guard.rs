@@ -18,7 +18,7 @@ use crate::row::link::{Contact, Lane, Link, MarkerGuard};
 use crate::row::tombstone::{RETENTION_MS, Removal, Tombstone};
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
-use crate::state::{rows, tombstone, unsent, upgrade, version};
+use crate::state::{rows, tombstone, upgrade, version};
 use crate::tables::{Reader, prefix_end};
 use crate::time::TimeMs;
 
@@ -136,14 +136,14 @@ pub(crate) fn note_write_erased(
     else {
         return;
     };
-    let places = unsent::places(context.tables, link.bucket, key, marker.id);
+    let places = rows::unsent::places(context.tables, link.bucket, key, marker.id);
     let queued = places.into_iter().find(|one| one.link == link.id && one.lane == Lane::New);
 
     if admit(context, link, key) == Lane::Held
         && let Some(place) = queued
-        && let Some(row) = unsent::take(context.tables, link, place.lane, place.number)
+        && let Some(row) = rows::unsent::take(context.tables, link, place.lane, place.number)
     {
-        unsent::insert(context.tables, link, Lane::Held, &row);
+        rows::unsent::insert(context.tables, link, Lane::Held, &row);
     }
 }
 
@@ -183,7 +183,7 @@ fn existed_at(context: &Context<'_>, link: &Link, key: &ObjectKey, start: TimeMs
     match entry {
         Some(VersionEntry::Object(_)) => true,
         Some(VersionEntry::DeleteMarker(marker)) => {
-            let places = unsent::places(context.tables, link.bucket, key, marker.id);
+            let places = rows::unsent::places(context.tables, link.bucket, key, marker.id);
             let is_held = places.iter().any(|one| one.link == link.id && one.lane == Lane::Held);
             let has_crossed = matches!(
                 marker.replication,

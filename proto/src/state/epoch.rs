@@ -11,7 +11,7 @@ use crate::response::Response;
 use crate::row::{BlobRow, BlobState, Epoch, EpochState, Sweep};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
-use crate::state::{move_source, rows};
+use crate::state::rows;
 use crate::tables::Reader;
 
 /// A millisecond counts as much as a log entry.
@@ -67,7 +67,7 @@ pub(crate) fn open(context: &mut Context<'_>, node: NodeId, incarnation: u64) ->
 /// forgotten one would sweep that epoch's objects.
 fn next_id(context: &Context<'_>) -> EpochId {
     // Sources are tracked from level 22 on, when all replicas compute this alike.
-    let is_timed = move_source::is_tracked(context.tables);
+    let is_timed = rows::move_source::is_tracked(context.tables);
     let time = if is_timed { context.now.0.saturating_mul(IDS_PER_MS) } else { 0 };
     EpochId(context.position_number().saturating_add(time))
 }

@@ -8,10 +8,10 @@ use crate::id::VersionId;
 use crate::object::selector::VersionSelector;
 use crate::object::{Version, VersionEntry};
 use crate::rejection::Rejection;
+use crate::state::cause::{Cause, Happening};
 use crate::state::context::{ApplyResult, Context};
-use crate::state::events::{self, Cause, Happening};
 use crate::state::key::{self, Prefix};
-use crate::state::{object, removal, transition, unsent, upload, version};
+use crate::state::{events, object, removal, transition, unsent, upload, version};
 use crate::tables::scan;
 
 pub(crate) fn expire(context: &mut Context<'_>, expire: &Expire) -> ApplyResult {

@@ -3,6 +3,7 @@
 
 use crate::command::{ETagCondition, InitCluster, Preconditions, Target};
 use crate::id::form::BlobForm;
+use crate::object::guards::RetentionMode;
 use crate::object::{Blob, Location, Version, access};
 use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
@@ -11,8 +12,7 @@ use crate::row::{
     BackendState, BucketPhase, ClusterRow, Settings, ShardBackend, ShardBucket, Versioning,
 };
 use crate::state::context::{ApplyResult, Context};
-use crate::state::pack;
-use crate::state::{epoch, key, rows};
+use crate::state::{epoch, key, rows, version};
 use crate::time::TimeMs;
 
 /// Initialises a group. A repeat with the same data succeeds.
@@ -123,7 +123,7 @@ pub(crate) fn found_bytes(context: &Context<'_>, copy: &Location) -> Result<(), 
     {
         return Err(Rejection::Malformed);
     }
-    if copy.in_pack().is_some_and(|(pack, _)| !pack::takes_found(context, pack)) {
+    if copy.in_pack().is_some_and(|(pack, _)| !rows::pack::takes_found(context, pack)) {
         return Err(Rejection::Superseded);
     }
     let backend: ShardBackend = rows::get(context.tables, &key::shard_backend(copy.backend))
@@ -167,4 +167,40 @@ fn matches(wanted: ETagCondition, version: &Version) -> bool {
         ETagCondition::ETag(etag) => etag == version.etag,
         ETagCondition::Never => false,
     }
+}
+
+/// Checks whether a version may be removed, by a caller who may or may not bypass GOVERNANCE retention.
+pub(crate) fn check_removal(
+    version: &Version,
+    now: TimeMs,
+    bypasses_governance: bool,
+) -> Result<(), Rejection> {
+    let guards = &version.attributes.guards;
+    let is_retained = version.retentions().any(|retention| {
+        retention.until > now
+            && !(bypasses_governance && retention.mode == RetentionMode::Governance)
+    });
+    match is_retained || guards.legal_hold || version.has_unread_locks() {
+        true => Err(Rejection::ObjectLocked),
+        false => Ok(()),
+    }
+}
+
+/// Checks that no lock protects the version that a write would replace. `head` is the current object.
+pub(crate) fn check_overwrite(
+    context: &Context<'_>,
+    target: &Target,
+    versioning: Versioning,
+    head: Option<&Version>,
+) -> Result<(), Rejection> {
+    let replaced = version::replaced_by_write(context.tables, target, versioning, head);
+    replaced.map_or(Ok(()), |version| check_removal(&version, context.now, false))
+}
+
+pub(crate) fn versioned_bucket(
+    context: &Context<'_>,
+    target: &Target,
+) -> Result<ShardBucket, Rejection> {
+    let bucket = bucket(context, target, Intent::Add)?;
+    (bucket.versioning == Versioning::Enabled).then_some(bucket).ok_or(Rejection::Unversioned)
 }

@@ -7,7 +7,7 @@ use crate::row::identity::KeyLimits;
 use crate::row::rules::UserRules;
 use crate::site::field;
 use crate::state::context::{ApplyResult, Context};
-use crate::state::{access_key, bucket, share, site, sso, user, user_rules};
+use crate::state::{access_key, bucket, rows, session, share, site_changes, sso, user, user_rules};
 
 /// Users who have this many keys cannot create more for themselves.
 pub const OWN_KEYS_MAX: usize = 100;
@@ -46,13 +46,13 @@ pub(crate) fn change(context: &mut Context<'_>, request: &ChangeIdentity) -> App
         IdentityChange::DeleteUser { user } => user::delete(context, *user),
         IdentityChange::SetRestricted { user, is_restricted } => {
             let subject = user_rules::subject_of(context.tables, *user)?;
-            site::restate(context, subject, field::RESTRICTED);
+            site_changes::restate(context, subject, field::RESTRICTED);
             user_rules::set_restricted(context, *user, *is_restricted)
         }
         IdentityChange::LinkAccount { user, account } => {
             let response = sso::link(context, *user, account.as_ref())?;
             let subject = user_rules::subject_of(context.tables, *user)?;
-            site::restate(context, subject, field::ACCOUNT);
+            site_changes::restate(context, subject, field::ACCOUNT);
             Ok(response)
         }
         IdentityChange::CreateKey { key } => access_key::create(context, key.clone()),
@@ -74,7 +74,7 @@ fn check_caller(
     change: &IdentityChange,
 ) -> Result<(), Rejection> {
     let caller =
-        user_rules::access_key(context.tables, caller).ok_or(Rejection::NoSuchAccessKey)?;
+        session::key_with_rules(context.tables, caller).ok_or(Rejection::NoSuchAccessKey)?;
 
     let granted = match change {
         IdentityChange::SetUserStatus { user, .. } | IdentityChange::DeleteUser { user }
@@ -84,7 +84,7 @@ fn check_caller(
         }
         IdentityChange::CreateKey { key } => {
             if key.user == caller.user
-                && access_key::of_user(context.tables, key.user).len() >= OWN_KEYS_MAX
+                && rows::access_key::of_user(context.tables, key.user).len() >= OWN_KEYS_MAX
             {
                 return Err(Rejection::TooManyKeys);
             }
@@ -92,7 +92,7 @@ fn check_caller(
         }
         IdentityChange::ReplaceKey { key } => key.limits.clone(),
         IdentityChange::SetKeyStatus { access_key, is_inactive: false } => {
-            access_key::get(context.tables, access_key)?.limits
+            rows::access_key::get(context.tables, access_key)?.limits
         }
         IdentityChange::CreateShare { share } => {
             KeyLimits { expires: Some(share.expires), policy: String::new() }

@@ -25,7 +25,7 @@ use crate::row::{
 use crate::state::key::{self, Prefix};
 use crate::state::query::scans;
 use crate::state::{
-    backend, link, pending_write_back, restore, rows, tombstone, underway, unsent, upload, version,
+    backend, pending_write_back, restore, rows, tombstone, underway, upload_parts, version,
 };
 use crate::tables::{Reader, scan};
 use crate::time::TimeMs;
@@ -101,7 +101,7 @@ fn references(reader: &dyn Reader) -> BTreeMap<Location, Vec<BlobOwner>> {
     }
     for (row_key, _) in scan(reader, &key::all(Prefix::Upload)) {
         if let Some((bucket, key, upload)) = key::split_upload(&row_key) {
-            for UploadPart { part, .. } in upload::parts(reader, upload) {
+            for UploadPart { part, .. } in upload_parts::list(reader, upload) {
                 let (key, number) = (key.clone(), part.number);
                 add(part.blob, &BlobOwner::Part { bucket, key, upload, number });
             }
@@ -249,7 +249,7 @@ pub fn i11_pending_write_backs_are_exact(reader: &dyn Reader) -> Result<(), Viol
         let Some(mode) = row.adoption else { continue };
         let is_versioned = row.versioning != Versioning::Off;
         let rows_of = |prefix| scan(reader, &key::rows_of_bucket(prefix, bucket)).count() as u64;
-        let counted = pending_write_back::totals(reader, bucket);
+        let counted = rows::pending_write_back::totals(reader, bucket);
         let mut held = SourceTotals {
             originals: 0,
             original_bytes: 0,
@@ -412,10 +412,11 @@ pub fn restores_are_of_versions(reader: &dyn Reader) -> Result<(), Violation> {
 /// exact, and changes are queued in time order: the recovery point relies on both.
 pub fn unsent_rows_are_of_versions(reader: &dyn Reader) -> Result<(), Violation> {
     let mut found = 0_usize;
-    for link in link::of_bucket(reader, None) {
+    for link in rows::link::of_bucket(reader, None) {
         for lane in LANES {
-            let waiting = unsent::page(reader, (link.bucket, link.id), lane, 0, usize::MAX);
-            let size_bytes = waiting.iter().map(unsent::bytes_of).fold(0, u64::saturating_add);
+            let waiting = rows::unsent::page(reader, (link.bucket, link.id), lane, 0, usize::MAX);
+            let size_bytes =
+                waiting.iter().map(rows::unsent::bytes_of).fold(0, u64::saturating_add);
             let counted = link.backlog(lane);
             let is_exact = (usize::try_from(counted.count), counted.size_bytes)
                 == (Ok(waiting.len()), size_bytes)
@@ -431,7 +432,7 @@ pub fn unsent_rows_are_of_versions(reader: &dyn Reader) -> Result<(), Violation>
                 let entry =
                     version::find(reader, link.bucket, key, VersionSelector::of(*id, *null));
                 let place = UnsentPlace { link: link.id, lane, number: *number };
-                let mut places = unsent::places(reader, link.bucket, key, *id);
+                let mut places = rows::unsent::places(reader, link.bucket, key, *id);
                 places.retain(|other| other.link == link.id);
                 let has_subject = match removal {
                     Some(_) => tombstone::find(reader, link.bucket, key, *id).is_some(),

@@ -6,7 +6,7 @@ use crate::response::Response;
 use crate::row::inventory::{Inventory, NightlyRun};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
-use crate::state::{bucket, rows};
+use crate::state::rows;
 use crate::tables::Reader;
 
 /// The most inventories of one bucket. Each reads the whole bucket every night.
@@ -23,7 +23,7 @@ pub fn of(reader: &dyn Reader, bucket: Option<BucketId>) -> Vec<Inventory> {
 /// A changed configuration is due at once. The same one again changes nothing.
 pub(crate) fn put(context: &mut Context<'_>, new: &Inventory) -> ApplyResult {
     if let Some(id) = new.bucket {
-        if bucket::open_bucket(context, id)?.rules.is_forwarded() {
+        if rows::bucket::get_open(context, id)?.rules.is_forwarded() {
             return Err(Rejection::Adopted);
         }
         if of(context.tables, new.bucket).iter().filter(|other| other.id != new.id).count()

@@ -14,12 +14,12 @@ use crate::row::link::{
 use crate::row::replication::{ReplicationRule, ShardReplication};
 use crate::row::tombstone::{Removal, Revival};
 use crate::row::{BucketPhase, ShardBucket};
+use crate::state::cause::{Cause, Happening};
 use crate::state::context::{ApplyResult, Context};
-use crate::state::events::{self, Cause, Happening};
 use crate::state::key::{self, Prefix};
 use crate::state::{
-    dedupe, deletion_guard, mirror, order, pass, rejoin, removal, rows, shard, skipped, unsent,
-    upgrade, version,
+    clock, deletion_guard, events, order, pass, rejoin, removal, rows, shard, skipped, upgrade,
+    version,
 };
 use crate::tables::Reader;
 use crate::time::TimeMs;
@@ -48,7 +48,7 @@ pub(crate) fn configure(
     if !shard::has_versions(context.tables, bucket) {
         order::change_shared(context, bucket, |shared| shared.had_versions = false);
     }
-    for mut link in of_bucket(context.tables, Some(bucket)) {
+    for mut link in rows::link::of_bucket(context.tables, Some(bucket)) {
         link.is_removed = new.rules.iter().all(|rule| rule.link() != link.id);
         link.is_disabled = !link.is_removed
             && new.rules.iter().all(|rule| rule.link() != link.id || !rule.is_enabled);
@@ -90,23 +90,6 @@ fn of_rule(context: &Context<'_>, bucket: BucketId, rule: &ReplicationRule) -> L
     }
 }
 
-/// Deletes what a shard knows of a bucket that is gone. It had no versions, so only removals can
-/// be queued, which the sender purges in pages.
-pub(crate) fn forget_bucket(context: &mut Context<'_>, bucket: BucketId) {
-    for link in of_bucket(context.tables, Some(bucket)) {
-        let row_key = key::link(bucket, link.id);
-        if LANES.into_iter().any(|lane| link.backlog(lane).count > 0) {
-            rows::put(context.tables, row_key, &Link { is_removed: true, skipped: 0, ..link });
-        } else {
-            context.tables.delete(&row_key);
-        }
-    }
-    for taken in rows::all::<Taken>(context.tables, &key::rows_of_bucket(Prefix::Taken, bucket)) {
-        context.tables.delete(&key::taken(bucket, taken.source));
-    }
-    context.tables.delete(&key::shard_replication(bucket));
-}
-
 /// Records the remote's response to a progress report, and the deliveries before it.
 pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
     let row_key = key::contact(&sent.contact.remote);
@@ -128,7 +111,7 @@ pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
         }
     }
     for news in &sent.links {
-        unsent::with_link(context, news.bucket, news.link, |context, link| {
+        rows::unsent::with_link(context, news.bucket, news.link, |context, link| {
             let former = link.destination_id.replace(news.destination_id);
             if former.is_some_and(|former| former != news.destination_id) {
                 pass::begin_refill(link);
@@ -173,14 +156,15 @@ pub(crate) fn reserve_number(
     bucket: BucketId,
     id: LinkId,
 ) -> ApplyResult {
-    let number = unsent::with_link(context, bucket, id, |_, link| unsent::next_number(link));
+    let number =
+        rows::unsent::with_link(context, bucket, id, |_, link| rows::unsent::next_number(link));
     Ok(Response::NumberReserved { number: number.ok_or(Rejection::Superseded)? })
 }
 
 /// The guard's configured percentage arrives only with a contact. An hour that began before the first contact had the
 /// minimum allowance, so this raises it.
 fn widen_deletion_guards(context: &mut Context<'_>, contact: &Contact) {
-    for mut link in of_bucket(context.tables, None) {
+    for mut link in rows::link::of_bucket(context.tables, None) {
         let bucket = rows::get::<ShardBucket>(context.tables, &key::shard_bucket(link.bucket));
         if let Some(bucket) = bucket.filter(|_| link.remote == contact.remote) {
             let [least, most] = [0, contact.guard_percent]
@@ -193,7 +177,7 @@ fn widen_deletion_guards(context: &mut Context<'_>, contact: &Contact) {
 }
 
 fn refill_all(context: &mut Context<'_>, remote: &str) {
-    for mut link in of_bucket(context.tables, None) {
+    for mut link in rows::link::of_bucket(context.tables, None) {
         if link.remote == remote && link.destination_id.is_some() {
             pass::begin_refill(&mut link);
             rows::put(context.tables, key::link(link.bucket, link.id), &link);
@@ -207,7 +191,7 @@ fn deliver(context: &mut Context<'_>, link: &mut Link, delivery: &Delivery) {
     let place = UnsentPlace { link: link.id, lane: delivery.lane, number: delivery.number };
     let row: Option<Unsent> = rows::get(context.tables, &key::unsent(link.bucket, place));
     let Some(row) = row.filter(|row| row.revision == delivery.revision) else { return };
-    unsent::take(context.tables, link, place.lane, place.number);
+    rows::unsent::take(context.tables, link, place.lane, place.number);
     if delivery.is_missing {
         skipped::count(context, link);
     }
@@ -222,7 +206,12 @@ fn deliver(context: &mut Context<'_>, link: &mut Link, delivery: &Delivery) {
         context.cause = Some(Cause::Replication);
         events::report(context, link.bucket, &row.key, Happening::ReplicationFailed, &entry);
     }
-    unsent::insert(context.tables, link, Lane::Failed, &Unsent { refusal: refusal.clone(), ..row });
+    rows::unsent::insert(
+        context.tables,
+        link,
+        Lane::Failed,
+        &Unsent { refusal: refusal.clone(), ..row },
+    );
 }
 
 pub(crate) fn change(
@@ -231,7 +220,7 @@ pub(crate) fn change(
     id: LinkId,
     change: LinkChange,
 ) -> Response {
-    let changed = unsent::with_link(context, bucket, id, |context, link| {
+    let changed = rows::unsent::with_link(context, bucket, id, |context, link| {
         let more = match change {
             LinkChange::BeginPass => {
                 pass::begin(link);
@@ -243,7 +232,7 @@ pub(crate) fn change(
             }
             LinkChange::BeginRecentPass => {
                 // Only mirrored buckets are known to have no node that would end a restoring pass here.
-                let keeps_restoring = mirror::is_on(context.tables, bucket);
+                let keeps_restoring = rows::mirror::is_on(context.tables, bucket);
                 pass::begin_recent(link, keeps_restoring);
                 false
             }
@@ -278,14 +267,21 @@ pub(crate) fn change(
 /// Takes a page of rows out of a lane.
 fn take_page(context: &mut Context<'_>, link: &mut Link, lane: Lane) -> Vec<Unsent> {
     let Backlog { count: 1.., first, .. } = link.backlog(lane) else { return Vec::new() };
-    let page = unsent::page(context.tables, (link.bucket, link.id), lane, first, PAGE);
-    page.iter().filter_map(|row| unsent::take(context.tables, link, lane, row.number)).collect()
+    let page = rows::unsent::page(context.tables, (link.bucket, link.id), lane, first, PAGE);
+    page.iter()
+        .filter_map(|row| rows::unsent::take(context.tables, link, lane, row.number))
+        .collect()
 }
 
 /// The rows keep their numbers and times, so the recovery point goes back to them.
 fn requeue(context: &mut Context<'_>, link: &mut Link, lane: Lane) -> bool {
     for row in take_page(context, link, lane) {
-        unsent::insert(context.tables, link, Lane::New, &Unsent { refusal: String::new(), ..row });
+        rows::unsent::insert(
+            context.tables,
+            link,
+            Lane::New,
+            &Unsent { refusal: String::new(), ..row },
+        );
     }
     link.backlog(lane).count > 0
 }
@@ -319,12 +315,6 @@ fn purge(context: &mut Context<'_>, link: &mut Link) -> bool {
     true
 }
 
-/// The links of one bucket, or of all.
-pub fn of_bucket(reader: &dyn Reader, bucket: Option<BucketId>) -> Vec<Link> {
-    let prefix = bucket.map_or(key::all(Prefix::Link), |id| key::rows_of_bucket(Prefix::Link, id));
-    rows::all(reader, &prefix)
-}
-
 /// The same, with the progress of each link.
 pub fn progress(reader: &dyn Reader, bucket: Option<BucketId>) -> Links {
     let with_oldest = |link: Link| {
@@ -334,12 +324,13 @@ pub fn progress(reader: &dyn Reader, bucket: Option<BucketId>) -> Links {
         };
         let of_refill = link.is_refilling().then(|| queued_at(Lane::Existing)).flatten();
         let oldest = queued_at(Lane::New).into_iter().chain(of_refill).min();
-        let newest_failed = unsent::last(reader, &link, Lane::Failed).map(|row| row.queued_at);
+        let newest_failed =
+            rows::unsent::last(reader, &link, Lane::Failed).map(|row| row.queued_at);
         LinkProgress { link, oldest, newest_failed }
     };
     Links {
-        clock: dedupe::clock(reader).0,
+        clock: clock::get(reader).0,
         contacts: rows::all(reader, &key::all(Prefix::Contact)),
-        links: of_bucket(reader, bucket).into_iter().map(with_oldest).collect(),
+        links: rows::link::of_bucket(reader, bucket).into_iter().map(with_oldest).collect(),
     }
 }

@@ -1,5 +1,5 @@
-//! Enforces Object Lock: while a retention or a legal hold protects a version, no command removes or replaces it.
-//! Retention ends by the group's time, which follows the clocks of most voters.
+//! Sets the Object Lock retention and the legal hold of a version. `guard.rs` refuses to remove or replace a protected
+//! version. Retention ends by the group's time, which follows the clocks of most voters.
 
 use crate::command::Target;
 use crate::command::changes::{Guard, SetGuard};
@@ -8,45 +8,16 @@ use crate::object::lock_changes::{self, LockChange};
 use crate::object::{Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::Versioning;
+use crate::state::cause::Happening;
 use crate::state::context::{ApplyResult, Context};
-use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
-use crate::state::{object, original, unsent, upgrade, version};
+use crate::state::{events, migration_changes, unsent, upgrade, version};
 use crate::time::TimeMs;
-
-/// Checks whether a version may be removed, by a caller who may or may not bypass GOVERNANCE retention.
-pub(crate) fn check_removal(
-    version: &Version,
-    now: TimeMs,
-    bypasses_governance: bool,
-) -> Result<(), Rejection> {
-    let guards = &version.attributes.guards;
-    let is_retained = version.retentions().any(|retention| {
-        retention.until > now
-            && !(bypasses_governance && retention.mode == RetentionMode::Governance)
-    });
-    match is_retained || guards.legal_hold || version.has_unread_locks() {
-        true => Err(Rejection::ObjectLocked),
-        false => Ok(()),
-    }
-}
-
-/// Checks that no lock protects the version that a write would replace. `head` is the current object.
-pub(crate) fn check_overwrite(
-    context: &Context<'_>,
-    target: &Target,
-    versioning: Versioning,
-    head: Option<&Version>,
-) -> Result<(), Rejection> {
-    let replaced = version::replaced_by_write(context.tables, target, versioning, head);
-    replaced.map_or(Ok(()), |version| check_removal(&version, context.now, false))
-}
 
 /// Changes the ACL, the retention or the legal hold of a version, and nothing else.
 pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> ApplyResult {
     let bucket = guard::bucket(context, &set.target, Intent::Add)?;
-    let mut changed = object::selected(context, &set.target, set.version)?;
+    let mut changed = version::selected(context, &set.target, set.version)?;
     if changed.has_unread_locks() {
         return Err(Rejection::ObjectLocked);
     }
@@ -80,7 +51,7 @@ pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> ApplyResul
         note_change(context, &mut changed, set, was_mirrored);
     }
     version::update(context, set.target.bucket, &set.target.key, &changed);
-    original::import::note_change(context, set.target.bucket, &bucket);
+    migration_changes::note_change(context, set.target.bucket, &bucket);
     let Target { bucket, key, .. } = &set.target;
     if !matches!(set.guard, Guard::Acl(_)) {
         unsent::queue_changed(context, *bucket, key, &changed, &[]);

@@ -12,7 +12,7 @@ use crate::row::audit::Attribution;
 use crate::row::{JoinToken, NodePhase, NodeRole, NodeRow};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
-use crate::state::{cluster_status, generation, rows, user_rules};
+use crate::state::{cluster_status, generation, rows};
 use crate::tables::{Reader, scan};
 
 /// The node IDs of one catalog generation: more than can join while one node is cut off from the others.
@@ -176,7 +176,7 @@ fn admit(
     let token = token.ok_or(Rejection::InvalidToken)?;
 
     // A deleted user is disabled too.
-    if token.creator.is_some_and(|user| user_rules::of(&*context.tables, user).is_disabled) {
+    if token.creator.is_some_and(|user| rows::user_rules::of(&*context.tables, user).is_disabled) {
         return Err(Rejection::InvalidToken);
     }
 

@@ -10,14 +10,14 @@ use crate::rejection::Rejection;
 use crate::row::{BlobOwner, Versioning};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::guard::{self, Intent};
-use crate::state::{blob, lock, move_source, object, order, underway, version};
+use crate::state::{blob, install, move_source, order, underway, version};
 
 pub(super) fn replace(context: &mut Context<'_>, replace: &ReplaceMetadata) -> ApplyResult {
     let target = &replace.target;
     let bucket = guard::bucket(context, target, Intent::Add)?;
     let head = version::head(context.tables, target.bucket, &target.key);
     guard::condition(&replace.condition, head.as_ref())?;
-    lock::check_overwrite(context, target, bucket.versioning, head.as_ref())?;
+    guard::check_overwrite(context, target, bucket.versioning, head.as_ref())?;
 
     let source = head
         .filter(|head| head.id == replace.source && can_take_over(context, head, bucket.versioning))
@@ -42,7 +42,7 @@ pub(super) fn replace(context: &mut Context<'_>, replace: &ReplaceMetadata) -> A
         replication: ReplicationState { manifest, ..ReplicationState::default() },
         ..source
     };
-    Ok(object::install(context, target, &bucket, new))
+    Ok(install::newest(context, target, &bucket, new))
 }
 
 /// A blob has one owner, so the source must not remain as a noncurrent version. A move and a restore

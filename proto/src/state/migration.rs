@@ -12,17 +12,17 @@ use crate::row::source_bucket::AdoptionMode::{
     self, Clearing, Closing, Finished, Finishing, Indexing, Owned, ReadOnly, Returning, Shared,
 };
 use crate::row::{Bucket, Versioning};
-use crate::state::bucket;
 use crate::state::context::{ApplyResult, Context};
+use crate::state::{bucket, rows};
 
 pub(crate) fn change(
     context: &mut Context<'_>,
     id: BucketId,
     change: &MigrationChange,
 ) -> ApplyResult {
-    let row = bucket::open_bucket(context, id)?;
+    let row = rows::bucket::get_open(context, id)?;
     let former = row.rules.adoption.ok_or(Rejection::NotAdopted)?;
-    let mut migration = bucket::extras(context.tables, id).migration;
+    let mut migration = rows::bucket::extras(context.tables, id).migration;
     let is_versioned = row.versioning != Versioning::Off;
 
     match change {

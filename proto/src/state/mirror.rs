@@ -9,24 +9,19 @@ pub(crate) mod recovery;
 
 use crate::command::Target;
 use crate::command::replication::{ChangeMirror, MirrorChange};
-use crate::id::{BucketId, LinkId, VersionId};
+use crate::id::{LinkId, VersionId};
 use crate::object::replication_status::{MirrorState, ReplicationStatus};
 use crate::object::selector::VersionSelector;
 use crate::object::{DeleteMarker, VersionEntry};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::link::{Lane, Link};
-use crate::row::replication::{ReplicationRule, ShardReplication};
+use crate::row::replication::ReplicationRule;
 use crate::row::tombstone::Revival;
 use crate::state::context::{ApplyResult, Context};
 use crate::state::unsent::{self, Wanted};
-use crate::state::{key, pass, removal as region_removal, replica, rows, tombstone, version};
+use crate::state::{guard, key, pass, removal_queue, rows, tombstone, version};
 use crate::tables::Reader;
-
-pub(crate) fn is_on(reader: &dyn Reader, bucket: BucketId) -> bool {
-    let row: Option<ShardReplication> = rows::get(reader, &key::shard_replication(bucket));
-    row.is_some_and(|row| row.is_mirrored)
-}
 
 pub(crate) fn change(context: &mut Context<'_>, command: &ChangeMirror) -> ApplyResult {
     let target = &command.target;
@@ -67,7 +62,7 @@ fn for_each_site(
     let rules = unsent::rules(context.tables, *bucket);
     for rule in unsent::deciding(&rules, |rule| rule.selects(key, tags)) {
         if leads_to_site(&rules, rule) {
-            unsent::with_link(context, *bucket, rule.link(), |context, link| {
+            rows::unsent::with_link(context, *bucket, rule.link(), |context, link| {
                 change(context, link, rule);
             });
         }
@@ -108,7 +103,7 @@ pub(crate) fn queue_expiry_marker(
     mut marker: VersionEntry,
 ) -> VersionEntry {
     let Target { bucket, key, .. } = target;
-    if !is_on(context.tables, *bucket) {
+    if !rows::mirror::is_on(context.tables, *bucket) {
         return marker;
     }
 
@@ -116,7 +111,7 @@ pub(crate) fn queue_expiry_marker(
     if let Some(removed) = tombstone::find(context.tables, *bucket, key, marker.id()) {
         marker = marker.with_revivals(removed.revivals().saturating_add(1));
         tombstone::delete(context.tables, *bucket, key, marker.id());
-        unsent::forget(context, *bucket, key, marker.id());
+        rows::unsent::forget(context, *bucket, key, marker.id());
     }
 
     queue_for_sites(context, target, &marker);
@@ -131,7 +126,7 @@ pub(crate) fn merge_marker(
     sent: &VersionEntry,
 ) {
     let VersionEntry::DeleteMarker(own) = known else { return };
-    if !is_on(context.tables, *bucket) {
+    if !rows::mirror::is_on(context.tables, *bucket) {
         return;
     }
 
@@ -151,9 +146,9 @@ fn offer(
     (id, null): (VersionId, bool),
     link: LinkId,
 ) -> Result<(), Rejection> {
-    replica::versioned(context, target)?;
+    guard::versioned_bucket(context, target)?;
     let Target { bucket, key, .. } = target;
-    if !is_on(context.tables, *bucket) {
+    if !rows::mirror::is_on(context.tables, *bucket) {
         return Err(Rejection::Superseded);
     }
 
@@ -161,14 +156,14 @@ fn offer(
         let Some(row) = tombstone::find(context.tables, *bucket, key, id) else { return Ok(()) };
         for_each_site(context, target, &[], |context, site, rule| {
             if site.id == link {
-                region_removal::queue(context, site, rule, Lane::Existing, &row);
+                removal_queue::queue(context, site, rule, Lane::Existing, &row);
             }
         });
         return Ok(());
     };
 
     let destination: Option<Link> = rows::get(context.tables, &key::link(*bucket, link));
-    let far = destination.and_then(|link| pass::destination_of(context, &link));
+    let far = destination.and_then(|link| rows::link::destination_of(context, &link));
     let erased_in = tombstone::erased_in(context.tables, (*bucket, key, id));
     if entry.mirror().revivals == 0 && far.is_some_and(|far| erased_in.contains(&far)) {
         removal::apply_earlier(context, target, entry);
@@ -191,7 +186,7 @@ fn offer(
         if site.id == link {
             let lane = if is_whole { Lane::Existing } else { Lane::New };
             unsent::queue(context, site, Wanted { key, entry: &entry, rule, lane, is_whole });
-            region_removal::allow_revival(context, site, (key, id), Revival::IfExpired);
+            removal_queue::allow_revival(context, site, (key, id), Revival::IfExpired);
         }
     });
     Ok(())

@@ -11,35 +11,25 @@ use crate::response::Response;
 use crate::row::move_source::{MoveSource, Successor};
 use crate::row::{BlobOwner, BlobRow, BlobState};
 use crate::state::context::Context;
-use crate::state::key::{self, Prefix};
-use crate::state::{blob, rows, version};
-use crate::tables::{Reader, Tables, scan};
-
-pub fn is_tracked(reader: &dyn Reader) -> bool {
-    reader.get(&key::all(Prefix::MoveSourcesTracked)).is_some()
-}
-
-pub(crate) fn track(context: &mut Context<'_>) -> Response {
-    context.tables.put(key::all(Prefix::MoveSourcesTracked), Vec::new());
-    Response::Done
-}
+use crate::state::{garbage, key, rows, version};
+use crate::tables::{Reader, scan};
 
 /// Records the copies of `former` as sources of the blob at `place`. Call this before they are
 /// released, because the release of a pack's last member can forget the sources in that pack.
-pub(super) fn record(context: &mut Context<'_>, former: &Blob, owner: &BlobOwner, place: u32) {
+pub(crate) fn record(context: &mut Context<'_>, former: &Blob, owner: &BlobOwner, place: u32) {
     let BlobOwner::Version { bucket, key, version } = owner else { return };
-    if !is_tracked(context.tables) {
+    if !rows::move_source::is_tracked(context.tables) {
         return;
     }
 
     for location in former.copies.iter().copied() {
-        if blob::is_gone(context.tables, location.backend) {
+        if garbage::is_gone(context.tables, location.backend) {
             continue;
         }
 
         // A member of a pack that was found after a recovery can be released twice.
         if let Some(earlier) = rows::get(context.tables, &key::move_source(location)) {
-            remove(context.tables, &earlier);
+            rows::move_source::remove(context.tables, &earlier);
         }
 
         let source = MoveSource {
@@ -76,26 +66,10 @@ pub(super) fn transfer(context: &mut Context<'_>, target: &Target, from: Version
     }
 }
 
-/// Forgets the sources in a stored blob that no longer exists.
-pub(super) fn forget(tables: &mut dyn Tables, stored: Location) {
-    if !is_tracked(tables) {
-        return;
-    }
-
-    for source in rows::all::<MoveSource>(tables, &key::move_sources_in(stored)) {
-        remove(tables, &source);
-    }
-}
-
-fn remove(tables: &mut dyn Tables, source: &MoveSource) {
-    tables.delete(&key::move_source(source.location));
-    tables.delete(&key::move_source_by_blob(source));
-}
-
 /// The version of a live copy, and the index of its blob there. `None` also if sources are not
 /// recorded, and for the parts of an open upload.
 pub(super) fn position(reader: &dyn Reader, copy: Location) -> Option<(BlobOwner, u32)> {
-    if !is_tracked(reader) {
+    if !rows::move_source::is_tracked(reader) {
         return None;
     }
 
@@ -135,7 +109,7 @@ pub fn of_copy(reader: &dyn Reader, copy: Location) -> Vec<MoveSource> {
         .filter_map(|(index_key, _)| {
             rows::get::<MoveSource>(reader, index_key.get(prefix.len()..)?)
         })
-        .filter(|source| source.key == key && !blob::is_gone(reader, source.location.backend))
+        .filter(|source| source.key == key && !garbage::is_gone(reader, source.location.backend))
         .filter(|source| live_blob(reader, source).is_some())
         .collect()
 }
@@ -143,7 +117,7 @@ pub fn of_copy(reader: &dyn Reader, copy: Location) -> Vec<MoveSource> {
 /// The former copy is no source, so it does not keep its pack. Earlier sources are still needed.
 pub(super) fn carry_corruption(context: &mut Context<'_>, former: Location, new: Location) {
     if let Some(source) = rows::get(context.tables, &key::move_source(former)) {
-        remove(context.tables, &source);
+        rows::move_source::remove(context.tables, &source);
     }
     note_condition(context, new, true);
 }

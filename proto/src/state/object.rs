@@ -7,14 +7,14 @@ use crate::object::replication_status::{MirrorState, ReplicationStatus};
 use crate::object::selector::VersionSelector;
 use crate::object::{Body, DeleteMarker, Version, VersionEntry, access};
 use crate::rejection::Rejection;
-use crate::response::{DeleteOutcome, PutOutcome, Response};
+use crate::response::{DeleteOutcome, Response};
 use crate::row::{BlobOwner, ShardBucket, Versioning};
+use crate::state::cause::Happening;
 use crate::state::context::{ApplyResult, Context};
-use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
 use crate::state::{
-    blob, key, lock, mirror, order, original, pending_write_back, quota, removal, rows, unsent,
-    version,
+    blob, events, garbage, install, key, migration_changes, mirror, order, pending_write_back,
+    quota, release, removal, rows, unsent, version,
 };
 
 /// Makes bytes that are already on their backends the current version.
@@ -24,9 +24,9 @@ pub(crate) fn put(context: &mut Context<'_>, put: &PutVersion) -> ApplyResult {
     let head = version::head(context.tables, put.target.bucket, &put.target.key);
     guard::condition(&put.condition, head.as_ref())
         .and_then(|()| {
-            lock::check_overwrite(context, &put.target, bucket.versioning, head.as_ref())
+            guard::check_overwrite(context, &put.target, bucket.versioning, head.as_ref())
         })
-        .inspect_err(|_| blob::discard_new(context, &put.blob))?;
+        .inspect_err(|_| garbage::discard_new(context, &put.blob))?;
     quota::check(context, &put.target, &bucket, head.as_ref(), put.blob.content_bytes())?;
     let id = order::next_id(context, &bucket, &put.target);
     let owner =
@@ -50,69 +50,7 @@ pub(crate) fn put(context: &mut Context<'_>, put: &PutVersion) -> ApplyResult {
         attributes: put.attributes.clone(),
         body: Body::Whole(put.blob.clone()),
     };
-    Ok(install(context, &put.target, &bucket, new))
-}
-
-/// Makes `new` the current version, as the bucket's versioning requires. Its blobs must be live.
-pub(crate) fn install(
-    context: &mut Context<'_>,
-    target: &Target,
-    row: &ShardBucket,
-    mut new: Version,
-) -> Response {
-    let Target { bucket, key, .. } = target;
-    if row.shared.is_some() {
-        let entry = VersionEntry::Object(new.clone());
-        new.replication.status = unsent::queue_written(context, *bucket, key, &entry);
-    }
-    let mut replaced = None;
-    match row.versioning {
-        Versioning::Off => {
-            replaced = version::head(context.tables, *bucket, key);
-            if let Some(former) = &replaced {
-                version::release(context, *bucket, former);
-            }
-        }
-        Versioning::Enabled => {
-            version::adopt_null_head(context, *bucket, key);
-            let row_key = key::version(*bucket, key, new.id);
-            rows::put(context.tables, row_key, &VersionEntry::Object(new.clone()));
-        }
-        Versioning::Suspended => {
-            replace_null(context, target, &VersionEntry::Object(new.clone()));
-        }
-    }
-    version::update_counters(context, *bucket, |row| {
-        row.size_bytes = row.size_bytes.saturating_add(new.size_bytes);
-        row.compression_saved_bytes =
-            row.compression_saved_bytes.saturating_add(new.compression_saved_bytes);
-    });
-    version::set_head(context, *bucket, key, Some(&new));
-    pending_write_back::note_write(context, target, row, replaced.as_ref());
-    if context.cause.is_some() {
-        let entry = VersionEntry::Object(new.clone());
-        events::report(context, *bucket, key, Happening::Created, &entry);
-    }
-    Response::Put(PutOutcome {
-        version: new.id,
-        null: new.null,
-        etag: new.etag,
-        checksum: new.checksum,
-        size_bytes: new.size_bytes,
-        compression_saved_bytes: new.compression_saved_bytes,
-        modified: new.modified,
-    })
-}
-
-/// While versioning is suspended, a write replaces the null version.
-fn replace_null(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
-    let Target { bucket, key, .. } = target;
-    version::adopt_null_head(context, *bucket, key);
-    let row_key = key::null_version(*bucket, key);
-    if let Some(former) = rows::get::<VersionEntry>(context.tables, &row_key) {
-        version::remove_entry(context, *bucket, key, &former);
-    }
-    rows::put(context.tables, row_key, entry);
+    Ok(install::newest(context, &put.target, &bucket, new))
 }
 
 /// Removes an object or one of its versions, or adds a delete marker.
@@ -135,11 +73,11 @@ pub(crate) fn delete(
     }
     match (delete.version, &concerned) {
         (Some(_), Some(version)) => {
-            lock::check_removal(version, context.now, mode == DeleteMode::Governed)?;
+            guard::check_removal(version, context.now, mode == DeleteMode::Governed)?;
         }
         (Some(_), None) => {}
         (None, head) => {
-            lock::check_overwrite(context, &delete.target, bucket.versioning, head.as_ref())?;
+            guard::check_overwrite(context, &delete.target, bucket.versioning, head.as_ref())?;
         }
     }
     let owned = concerned.as_ref().filter(|_| bucket.adoption.is_some()).cloned();
@@ -147,7 +85,7 @@ pub(crate) fn delete(
         (Some(selector), _) => delete_one(context, &delete.target, selector),
         (None, Versioning::Off) => {
             if let Some(head) = concerned {
-                version::release(context, *bucket_id, &head);
+                release::version(context, *bucket_id, &head);
                 version::set_head(context, *bucket_id, key, None);
                 let entry = VersionEntry::Object(head);
                 events::report(context, *bucket_id, key, Happening::Removed, &entry);
@@ -179,13 +117,13 @@ fn add_marker(context: &mut Context<'_>, delete: &DeleteVersion, row: &ShardBuck
         entry = mirror::queue_expiry_marker(context, &delete.target, entry);
     }
     if null {
-        replace_null(context, &delete.target, &entry);
+        install::replace_null(context, &delete.target, &entry);
     } else {
         version::adopt_null_head(context, *bucket, key);
         rows::put(context.tables, key::version(*bucket, key, id), &entry);
     }
     version::set_head(context, *bucket, key, None);
-    original::import::note_change(context, *bucket, row);
+    migration_changes::note_change(context, *bucket, row);
     events::report(context, *bucket, key, Happening::MarkerCreated, &entry);
     Response::Deleted(DeleteOutcome { version: Some(id), null, marker: true })
 }
@@ -211,19 +149,6 @@ fn delete_one(context: &mut Context<'_>, target: &Target, selector: VersionSelec
     Response::Deleted(DeleteOutcome { version: Some(entry.id()), null: entry.null(), marker })
 }
 
-/// Removes an entry in this region only, and updates the head.
-pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
-    let Target { bucket, key, .. } = target;
-    let was_head =
-        version::head(context.tables, *bucket, key).is_some_and(|head| head.id == entry.id());
-    version::remove_entry(context, *bucket, key, entry);
-
-    if was_head || matches!(entry, VersionEntry::DeleteMarker(_)) {
-        version::reset_head(context, *bucket, key);
-    }
-    events::report(context, *bucket, key, Happening::Removed, entry);
-}
-
 /// Replaces the tags of a version; nothing else of it changes.
 pub(crate) fn set_tags(
     context: &mut Context<'_>,
@@ -233,7 +158,7 @@ pub(crate) fn set_tags(
     if_source: Option<u64>,
 ) -> ApplyResult {
     let bucket = guard::bucket(context, target, Intent::Add)?;
-    let mut tagged = selected(context, target, selector)?;
+    let mut tagged = version::selected(context, target, selector)?;
     if if_source.is_some_and(|digest| digest != access::source_digest(&tagged)) {
         return Err(Rejection::PreconditionFailed);
     }
@@ -248,29 +173,13 @@ pub(crate) fn set_tags(
         *is_retagged = true;
     }
     version::update(context, target.bucket, &target.key, &tagged);
-    original::import::note_change(context, target.bucket, &bucket);
+    migration_changes::note_change(context, target.bucket, &bucket);
     if tagged.is_original() && bucket.versioning == Versioning::Off {
         pending_write_back::update(context, target.bucket, &target.key, |_| {});
     }
     let entry = VersionEntry::Object(tagged);
     events::report(context, target.bucket, &target.key, Happening::Tagged, &entry);
     Ok(Response::Done)
-}
-
-/// The version that a command is about.
-pub(crate) fn selected(
-    context: &Context<'_>,
-    target: &Target,
-    selector: Option<VersionSelector>,
-) -> Result<Version, Rejection> {
-    let Target { bucket, key, .. } = target;
-    match selector {
-        None => version::head(context.tables, *bucket, key).ok_or(Rejection::NoSuchKey),
-        Some(selector) => version::find(context.tables, *bucket, key, selector)
-            .ok_or(Rejection::NoSuchVersion)?
-            .object()
-            .ok_or(Rejection::MethodNotAllowed),
-    }
 }
 
 /// Checks that the object of `operation` is as its proposer saw it when it decided access.
@@ -284,7 +193,7 @@ pub(crate) fn check_unchanged(
         return Err(Rejection::Malformed);
     };
 
-    let existing = selected(context, target, selector).ok();
+    let existing = version::selected(context, target, selector).ok();
     match access::digest(existing.as_ref()) == *access_digest {
         true => Ok(()),
         false => Err(Rejection::StaleConfig),

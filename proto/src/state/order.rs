@@ -4,11 +4,10 @@
 use crate::command::Target;
 use crate::id::order::CLOCK_MAX;
 use crate::id::{BucketId, VersionId};
-use crate::name::ObjectKey;
 use crate::row::replication::SharedBucket;
 use crate::row::{ShardBucket, Versioning};
+use crate::state::cause::Cause;
 use crate::state::context::Context;
-use crate::state::events::Cause;
 use crate::state::{key, rows, shard, upgrade, version};
 
 /// The id of the version that this command writes.
@@ -77,24 +76,4 @@ pub(crate) fn change_shared(
             change(shared);
         }
     });
-}
-
-/// Keeps the id of a removed version until the clock has passed it: other regions may still have it.
-pub(crate) fn note_removed(
-    context: &mut Context<'_>,
-    bucket: BucketId,
-    key: &ObjectKey,
-    id: VersionId,
-) {
-    let Some(time) = id.time().filter(|time| *time >= context.now.min(CLOCK_MAX)) else { return };
-    let row_key = key::removed_ahead(bucket, key);
-    let former: Option<VersionId> = rows::get(context.tables, &row_key);
-    if former > Some(id) {
-        return;
-    }
-    if let Some(time) = former.and_then(VersionId::time) {
-        context.tables.delete(&key::expiry(time, &row_key));
-    }
-    context.tables.put(key::expiry(time, &row_key), Vec::new());
-    rows::put(context.tables, row_key, &id);
 }

@@ -8,8 +8,8 @@ mod claims;
 pub(crate) mod import;
 mod versions;
 
-use crate::command::migration::{OriginalChange, upload_of_move};
-use crate::command::{Target, shard_of};
+use crate::command::migration::OriginalChange;
+use crate::command::shard_of;
 use crate::id::{BucketId, UserId};
 use crate::name::ObjectKey;
 use crate::object::replication::ReplicationState;
@@ -18,10 +18,10 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::migration::{Fingerprint, OutOfBandWrite, PendingWriteBack};
 use crate::row::source_bucket::AdoptionMode;
-use crate::row::{ShardBucket, Transition, Versioning};
+use crate::row::{Transition, Versioning};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
-use crate::state::{pending_write_back, rows, upload, version};
+use crate::state::{migration_changes, pending_write_back, release, rows, version};
 use crate::tables::scan;
 
 const PURGED_ROWS_MAX: usize = 1000;
@@ -43,7 +43,7 @@ pub(crate) fn add(
     (bucket, owner): (BucketId, UserId),
     listed: &[(ObjectKey, Fingerprint)],
 ) -> ApplyResult {
-    let row = shard_bucket(context, bucket)?;
+    let row = migration_changes::shard_bucket(context, bucket)?;
     if row.adoption != Some(AdoptionMode::Indexing) || row.versioning != Versioning::Off {
         return Err(Rejection::Superseded);
     }
@@ -74,7 +74,7 @@ pub(crate) fn change(
     change: &OriginalChange,
 ) -> ApplyResult {
     check_shard(context, bucket, key)?;
-    let row = shard_bucket(context, bucket)?;
+    let row = migration_changes::shard_bucket(context, bucket)?;
     let mode = row.adoption.filter(|mode| mode.tracks_source()).ok_or(Rejection::Superseded)?;
     let is_versioned = row.versioning != Versioning::Off;
     let is_about_versions = matches!(change, OriginalChange::Versions(_));
@@ -132,8 +132,10 @@ pub(crate) fn change(
 /// Deletes a page of a migration's rows. Refuses while an object would be lost with its row, or with the connection
 /// to its source bucket.
 pub(crate) fn purge(context: &mut Context<'_>, bucket: BucketId) -> ApplyResult {
-    let (row, totals) =
-        (shard_bucket(context, bucket)?, pending_write_back::totals(context.tables, bucket));
+    let (row, totals) = (
+        migration_changes::shard_bucket(context, bucket)?,
+        rows::pending_write_back::totals(context.tables, bucket),
+    );
     let is_versioned = row.versioning != Versioning::Off;
     let heads_max = match row.adoption {
         Some(AdoptionMode::Clearing) if is_versioned && totals.first_change.is_none() => 0,
@@ -153,8 +155,8 @@ pub(crate) fn purge(context: &mut Context<'_>, bucket: BucketId) -> ApplyResult 
     });
     let heads: Vec<(ObjectKey, Version)> = heads.collect();
     for (key, head) in &heads {
-        forget(context, bucket, key, head);
-        version::release(context, bucket, head);
+        migration_changes::forget_original(context, bucket, key, head);
+        release::version(context, bucket, head);
         version::set_head(context, bucket, key, None);
     }
     let pending_write_backs: Vec<PendingWriteBack> = pending_write_back::page(
@@ -190,38 +192,6 @@ pub(crate) fn purge(context: &mut Context<'_>, bucket: BucketId) -> ApplyResult 
     Ok(Response::Pruned { more })
 }
 
-/// Removes a version from the count of originals, and returns its fingerprint in the source bucket. None: it was not
-/// an original.
-pub(crate) fn forget(
-    context: &mut Context<'_>,
-    bucket: BucketId,
-    key: &ObjectKey,
-    version: &Version,
-) -> Option<Fingerprint> {
-    let original = Fingerprint::of(version)?;
-    drop_parts(context, bucket, key, version);
-    pending_write_back::count(context, bucket, |all| {
-        all.originals = all.originals.saturating_sub(1);
-        all.original_bytes = all.original_bytes.saturating_sub(version.size_bytes);
-    });
-    Some(original)
-}
-
-/// Turns the parts that the move of an original has copied so far into garbage.
-pub(crate) fn drop_parts(
-    context: &mut Context<'_>,
-    bucket: BucketId,
-    key: &ObjectKey,
-    version: &Version,
-) {
-    if let Some(sent) =
-        version.tiered.as_ref().filter(|_| version.is_original() && version.etag.parts > 0)
-    {
-        let id = upload_of_move(context.group, bucket, key, sent.transition);
-        upload::remove(context, &target(bucket, key), id, &[]);
-    }
-}
-
 impl KeyRows<'_> {
     fn is_original(&self) -> bool {
         self.head.as_ref().is_some_and(Version::is_original)
@@ -232,8 +202,8 @@ impl KeyRows<'_> {
     fn follow(&self, context: &mut Context<'_>, found: Option<&Fingerprint>, moved: bool) {
         let Self { bucket, owner, key, .. } = *self;
         if let Some(former) = &self.head {
-            forget(context, bucket, key, former);
-            version::release_as(context, bucket, former, moved);
+            migration_changes::forget_original(context, bucket, key, former);
+            release::version_as(context, bucket, former, moved);
         }
         let row = found.map(|found| row_of(context, owner, found));
         version::set_head(context, bucket, key, row.as_ref());
@@ -272,23 +242,14 @@ fn count_new(context: &mut Context<'_>, bucket: BucketId, objects: u64, size_byt
     version::update_counters(context, bucket, |row| {
         row.size_bytes = row.size_bytes.saturating_add(size_bytes)
     });
-    pending_write_back::count(context, bucket, |all| {
+    rows::pending_write_back::count(context, bucket, |all| {
         all.originals = all.originals.saturating_add(objects);
         all.original_bytes = all.original_bytes.saturating_add(size_bytes);
     });
-}
-
-fn shard_bucket(context: &Context<'_>, bucket: BucketId) -> Result<ShardBucket, Rejection> {
-    rows::get(context.tables, &key::shard_bucket(bucket)).ok_or(Rejection::ConfigAhead)
 }
 
 fn check_shard(context: &Context<'_>, bucket: BucketId, key: &ObjectKey) -> Result<(), Rejection> {
     (shard_of(bucket, key, context.shards) == context.group)
         .then_some(())
         .ok_or(Rejection::Malformed)
-}
-
-/// These commands are validated against the migration mode, and not against the bucket's generation.
-fn target(bucket: BucketId, key: &ObjectKey) -> Target {
-    Target { bucket, bucket_generation: 0, key: key.clone() }
 }

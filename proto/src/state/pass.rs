@@ -7,15 +7,13 @@ use crate::name::ObjectKey;
 use crate::object::VersionEntry;
 use crate::object::replication_status::ReplicationStatus;
 use crate::object::selector::VersionSelector;
-use crate::row::link::{Contact, Lane, Link, Pass};
+use crate::row::link::{Lane, Link, Pass};
 use crate::row::replication::{RULE_PREFIX, ReplicationRule};
-use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone, remote_bucket_id};
+use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone};
 use crate::state::context::Context;
 use crate::state::query::merge::Listing;
 use crate::state::unsent::{self, Wanted};
-use crate::state::{
-    deletion_guard, key, mirror, removal, rows, skipped, tombstone, upgrade, version,
-};
+use crate::state::{deletion_guard, removal_queue, rows, skipped, tombstone, upgrade, version};
 use crate::time::TimeMs;
 
 /// Versions that one command looks at.
@@ -105,7 +103,7 @@ fn queue_versions(
         ..ListVersions::default()
     };
     let page = list.page(context.tables);
-    let far = destination_of(context, link);
+    let far = rows::link::destination_of(context, link);
     let is_mirrored = is_mirror_link(context, link, rules);
     for item in page.items {
         let ListItem::Entry(ListedVersion { key, entry, .. }) = item else { continue };
@@ -140,7 +138,7 @@ fn queue_versions(
             let wanted = Wanted { key: &key, entry: &entry, rule, lane, is_whole };
             unsent::queue(context, link, wanted);
             if pass.restores_removed {
-                removal::allow_revival(context, link, (&key, entry.id()), Revival::Always);
+                removal_queue::allow_revival(context, link, (&key, entry.id()), Revival::Always);
             }
             if let Some(far) = removed_in {
                 let version = (link.bucket, &key, entry.id());
@@ -165,19 +163,13 @@ fn hides_replicated_object(
     entry: &VersionEntry,
 ) -> bool {
     let VersionEntry::DeleteMarker(marker) = entry else { return false };
-    let places = unsent::places(context.tables, link.bucket, key, marker.id);
+    let places = rows::unsent::places(context.tables, link.bucket, key, marker.id);
 
     upgrade::is_complete(context.tables)
         && places.iter().all(|place| place.link != link.id)
         && version::head(context.tables, link.bucket, key).is_none()
-        && removal::data_below(context.tables, link.bucket, key, marker.id)
-            .is_some_and(|below| removal::is_replicated(&below))
-}
-
-/// The destination as it is named in records of its removals. None: it has not answered yet.
-pub(super) fn destination_of(context: &Context<'_>, link: &Link) -> Option<u64> {
-    let contact: Contact = rows::get(context.tables, &key::contact(&link.remote))?;
-    Some(remote_bucket_id(contact.heard?.cluster, link.destination_id?))
+        && removal_queue::data_below(context.tables, link.bucket, key, marker.id)
+            .is_some_and(|below| removal_queue::is_replicated(&below))
 }
 
 /// Returns whether more tombstones may follow. Another region needs the removals of data versions
@@ -189,7 +181,7 @@ fn queue_tombstones(
     rules: &[ReplicationRule],
 ) -> bool {
     let page = tombstone::page(context.tables, link.bucket, pass.after.as_ref(), PAGE);
-    let is_foreign = unsent::is_foreign(context.tables, &link.remote);
+    let is_foreign = rows::unsent::is_foreign(context.tables, &link.remote);
     let is_mirrored = is_mirror_link(context, link, rules);
     for row in &page {
         let rule = rules.iter().find(|rule| rule.selects(&row.key, &[]));
@@ -211,7 +203,7 @@ fn queue_tombstones(
                 && is_recent_deletion(context, link, row)
                 && deletion_guard::holds_repeated(context, link, &row.key, false);
             let lane = if is_held { Lane::Held } else { Lane::Existing };
-            removal::queue(context, link, rule, lane, row);
+            removal_queue::queue(context, link, rule, lane, row);
         }
         pass.after = Some((row.key.clone(), row.version));
     }
@@ -219,7 +211,7 @@ fn queue_tombstones(
 }
 
 fn is_mirror_link(context: &Context<'_>, link: &Link, rules: &[ReplicationRule]) -> bool {
-    is_of_sites(rules) && mirror::is_on(context.tables, link.bucket)
+    is_of_sites(rules) && rows::mirror::is_on(context.tables, link.bucket)
 }
 
 /// No tenant can remove or narrow the rule of a site, so its link has missed no deletion that was replicated.
@@ -229,7 +221,7 @@ fn is_of_sites(rules: &[ReplicationRule]) -> bool {
 
 /// Whether a tombstone without a row deletes its key at a destination that has missed a recent deletion.
 fn is_recent_deletion(context: &Context<'_>, link: &Link, row: &Tombstone) -> bool {
-    let places = unsent::places(context.tables, link.bucket, &row.key, row.version);
+    let places = rows::unsent::places(context.tables, link.bucket, &row.key, row.version);
     let is_recent = |at: TimeMs| context.now.since_ms(at) < deletion_guard::LOOKBACK_MS;
 
     matches!(row.removal, Removal::Cleared | Removal::Purged)

@@ -7,19 +7,15 @@ use crate::command::Target;
 use crate::id::BucketId;
 use crate::name::ObjectKey;
 use crate::object::{Body, Version};
-use crate::row::migration::{Fingerprint, OutOfBandWrite, PendingWriteBack, SourceTotals};
+use crate::row::migration::{Fingerprint, OutOfBandWrite, PendingWriteBack};
 use crate::row::source_bucket::AdoptionMode;
 use crate::row::{ShardBucket, Versioning};
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
-use crate::state::{original, rows, version};
+use crate::state::{migration_changes, rows, version};
 use crate::stored::Stored;
 use crate::tables::{Reader, prefix_end};
 use crate::time::TimeMs;
-
-pub fn totals(reader: &dyn Reader, bucket: BucketId) -> SourceTotals {
-    rows::get(reader, &key::source_totals(bucket)).unwrap_or_default()
-}
 
 pub fn find(reader: &dyn Reader, bucket: BucketId, key: &ObjectKey) -> Option<PendingWriteBack> {
     rows::get(reader, &key::at_source(Prefix::PendingWriteBack, bucket, key.as_str()))
@@ -71,10 +67,11 @@ pub(crate) fn note_write(
     }
     let Target { bucket, key, .. } = target;
     if row.versioning != Versioning::Off {
-        return original::import::note_change(context, *bucket, row);
+        return migration_changes::note_change(context, *bucket, row);
     }
 
-    let stale_object = former.and_then(|former| original::forget(context, *bucket, key, former));
+    let stale_object =
+        former.and_then(|former| migration_changes::forget_original(context, *bucket, key, former));
     if let Some(stale_object) = stale_object {
         leave(context, *bucket, key, stale_object);
     }
@@ -121,7 +118,7 @@ pub(crate) fn update(
         context.tables.put(key::stale_object(bucket, row.due, key.as_str()), row_key.clone());
     }
     rows::put(context.tables, row_key, &row);
-    count(context, bucket, |all| {
+    rows::pending_write_back::count(context, bucket, |all| {
         all.pending_write_backs = all.pending_write_backs.saturating_add(1);
         all.stale_objects = all.stale_objects.saturating_add(row.has_remains().into());
     });
@@ -142,7 +139,7 @@ pub(crate) fn remove(
     if row.has_remains() {
         context.tables.delete(&key::stale_object(bucket, row.due, key.as_str()));
     }
-    count(context, bucket, |all| {
+    rows::pending_write_back::count(context, bucket, |all| {
         all.pending_write_backs = all.pending_write_backs.saturating_sub(1);
         all.stale_objects = all.stale_objects.saturating_sub(row.has_remains().into());
     });
@@ -160,7 +157,9 @@ pub(crate) fn put_out_of_band_write(
         key::at_source(Prefix::OutOfBandWrite, bucket, row.key.as_str()),
         row,
     );
-    count(context, bucket, |all| all.out_of_band_writes = all.out_of_band_writes.saturating_add(1));
+    rows::pending_write_back::count(context, bucket, |all| {
+        all.out_of_band_writes = all.out_of_band_writes.saturating_add(1)
+    });
 }
 
 pub(crate) fn remove_out_of_band_write(
@@ -170,18 +169,8 @@ pub(crate) fn remove_out_of_band_write(
 ) {
     if out_of_band_write(context.tables, bucket, key).is_some() {
         context.tables.delete(&key::at_source(Prefix::OutOfBandWrite, bucket, key.as_str()));
-        count(context, bucket, |all| {
+        rows::pending_write_back::count(context, bucket, |all| {
             all.out_of_band_writes = all.out_of_band_writes.saturating_sub(1)
         });
     }
-}
-
-pub(crate) fn count(
-    context: &mut Context<'_>,
-    bucket: BucketId,
-    change: impl FnOnce(&mut SourceTotals),
-) {
-    let mut all = totals(context.tables, bucket);
-    change(&mut all);
-    rows::put(context.tables, key::source_totals(bucket), &all);
 }

@@ -4,19 +4,22 @@
 
 pub(super) mod legacy;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crate::command::MovedBlob;
-use crate::command::placement::{NewCopies, PlacementChange, SetPlacement};
+use crate::command::placement::{NewCopies, PlacementChange, SetPlacement, TierMove};
 use crate::command::tiers::BackendTier;
 use crate::id::BucketId;
 use crate::name::ObjectKey;
 use crate::object::archived::Archived;
-use crate::object::{Blob, Location, TierAssignment, Version};
+use crate::object::{Blob, Body, Location, Manifest, TierAssignment, Version};
+use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::BlobOwner;
+use crate::row::{BlobOwner, Transition};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::{
-    blob, copy, damage, guard, move_source, pack, restore, retention, transition, underway, version,
+    blob, copy, damage, garbage, guard, key, manifest, move_source, pack, rows, underway, version,
 };
 
 /// How the mass-deletion guard counts a copy that is removed outside a move between tiers.
@@ -35,7 +38,7 @@ pub(crate) fn set(context: &mut Context<'_>, set: &SetPlacement) -> ApplyResult 
             former.all(|copy| pack.copies.iter().all(|new| new.backend != copy.backend))
         }
         // The former copy is missing or damaged, and must not count as retained data.
-        NewCopies::Found { .. } => retention::is_tracked(context.tables),
+        NewCopies::Found { .. } => rows::retention::is_tracked(context.tables),
     };
     apply(context, set, if is_move { Removal::Move } else { Removal::Deletion })
 }
@@ -51,14 +54,14 @@ fn apply(context: &mut Context<'_>, set: &SetPlacement, removal: Removal) -> App
         rejections.push(rejection);
 
         if set.new_copies == NewCopies::Written {
-            change.blobs.iter().for_each(|one| blob::discard_new(context, &one.added()));
+            change.blobs.iter().for_each(|one| garbage::discard_new(context, &one.added()));
         }
     }
 
     let has_succeeded = rejections.len() < set.changes.len();
     match &set.new_copies {
         NewCopies::Packed { pack, .. } if !has_succeeded => {
-            blob::discard_new(context, pack);
+            garbage::discard_new(context, pack);
             return Err(Rejection::Superseded);
         }
         NewCopies::Packed { pack, .. } if !rejections.is_empty() => {
@@ -82,7 +85,7 @@ fn admit(context: &mut Context<'_>, set: &SetPlacement) -> Result<(), Rejection>
     match &set.new_copies {
         NewCopies::Packed { bucket, pack } => pack::create(context, *bucket, pack, &set.changes),
         // Step 5a: this command was applied before.
-        _ if blob::is_known(context.tables, &new) => Err(Rejection::Unknown),
+        _ if garbage::is_known(context.tables, &new) => Err(Rejection::Unknown),
         NewCopies::Written if new.copies.is_empty() => Ok(()),
         NewCopies::Written => guard::new_bytes(context, &new),
         NewCopies::Found { tiers } => new.copies.iter().try_for_each(|copy| {
@@ -102,7 +105,7 @@ fn apply_change(
     removal: Removal,
 ) -> Result<(), Rejection> {
     if let Some(tier_move) = &change.tier_move {
-        return transition::apply_moves(context, &change.blobs, tier_move);
+        return apply_moves(context, &change.blobs, tier_move);
     }
 
     let [moved] = change.blobs.as_slice() else { return Err(Rejection::Malformed) };
@@ -130,7 +133,7 @@ fn exchange(
     let copies = &moved.blob.copies;
 
     // The last readable copy stays, and two copies on one backend would be lost together.
-    let is_readable = copies.iter().any(|copy| !blob::is_gone(context.tables, copy.backend));
+    let is_readable = copies.iter().any(|copy| !garbage::is_gone(context.tables, copy.backend));
     let is_alone =
         |new: Location| copies.iter().filter(|copy| copy.backend == new.backend).count() == 1;
     let is_safe = is_readable && moved.new_copies().all(is_alone);
@@ -183,7 +186,7 @@ pub(super) fn store(
 
     let keeps_restore = placement.keeps_restore && placement.archive.is_some();
     if !keeps_restore {
-        restore::forget(context, version);
+        rows::restore::forget(context, version);
     }
     let restore = version.archived.take().and_then(|archived| archived.restore);
     let restore = restore.filter(|_| keeps_restore);
@@ -223,4 +226,111 @@ fn follow_found_copy(
 
 fn tier_of<'a>(tiers: &'a [BackendTier], copy: &Location) -> Option<&'a BackendTier> {
     tiers.iter().find(|tier| tier.backend == copy.backend)
+}
+
+/// Changes no copy if it fails.
+pub(super) fn apply_moves(
+    context: &mut Context<'_>,
+    blobs: &[MovedBlob],
+    moved: &TierMove,
+) -> Result<(), Rejection> {
+    let row: Transition = rows::get(context.tables, &key::transition(moved.transition))
+        .ok_or(Rejection::Superseded)?;
+    let mut version = version::by_id(context.tables, row.bucket, &row.key, row.version)
+        .ok_or(Rejection::Superseded)?;
+    // The backend of a copy that stays may have been lost meanwhile.
+    let mut copies = blobs.iter().flat_map(|one| &one.blob.copies);
+    if copies.any(|copy| garbage::is_gone(context.tables, copy.backend)) {
+        return Err(Rejection::Superseded);
+    }
+    replace_copies(context, &mut version, blobs)?;
+    version.place_epoch = version.place_epoch.saturating_add(1);
+    let placement = placement_after(&version, blobs, moved, &row.tier);
+    store(context, row.bucket, &row.key, &mut version, placement);
+    let owner =
+        BlobOwner::Version { bucket: row.bucket, key: row.key.clone(), version: row.version };
+    for one in blobs {
+        blob::make_live(context, &one.added(), &owner);
+        if !planted::is(PlantedFault::MovedKept) {
+            let former = one.removed();
+            move_source::record(context, &former, &owner, one.place);
+            blob::release_copies(context, &former, true);
+        }
+    }
+    if moved.finished {
+        underway::end(context, &version);
+    }
+    Ok(())
+}
+
+/// The version needs a restore from its first blob in an archive on, until the last one has left.
+fn placement_after<'a>(
+    version: &Version,
+    blobs: &[MovedBlob],
+    moved: &TierMove,
+    tier: &'a str,
+) -> Placement<'a> {
+    let former = version.archived.as_ref().filter(|_| !moved.finished);
+    let former = former.map(|archived| archived.storage_class.as_str());
+
+    Placement {
+        tier: Some(tier),
+        archive: moved.archive.as_deref().or(former).map(str::to_owned),
+        // A restore applies only to the former copies.
+        keeps_restore: !moved.finished || blobs.is_empty(),
+    }
+}
+
+/// Writes the new lists of copies to the version and its manifest rows: all of them, or none.
+fn replace_copies(
+    context: &mut Context<'_>,
+    version: &mut Version,
+    moved: &[MovedBlob],
+) -> Result<(), Rejection> {
+    let place = |one: &MovedBlob| usize::try_from(one.place).unwrap_or(usize::MAX);
+    match &mut version.body {
+        Body::Original { .. } => return Err(Rejection::Malformed),
+        Body::Whole(blob) => {
+            for one in moved {
+                let found = Some(&mut *blob).filter(|_| one.place == 0);
+                replace_in_blob(found.ok_or(Rejection::Malformed)?, one)?;
+            }
+        }
+        Body::Parts(parts) => {
+            for one in moved {
+                let part = parts.get_mut(place(one)).ok_or(Rejection::Malformed)?;
+                replace_in_blob(&mut part.blob, one)?;
+            }
+        }
+        Body::Manifest { .. } => {
+            manifest::split(context.tables, version.manifest_id());
+            let mut changed: BTreeMap<Vec<u8>, Manifest> = BTreeMap::new();
+            for one in moved {
+                let (row_key, place) =
+                    manifest::locate(context.tables, version.manifest_id(), place(one));
+                if !changed.contains_key(&row_key) {
+                    let row = rows::get(context.tables, &row_key).ok_or(Rejection::Malformed)?;
+                    changed.insert(row_key.clone(), row);
+                }
+                let row = changed.get_mut(&row_key).ok_or(Rejection::Malformed)?;
+                replace_in_blob(&mut row.0.get_mut(place).ok_or(Rejection::Malformed)?.blob, one)?;
+            }
+            for (row_key, row) in changed {
+                rows::put(context.tables, row_key, &row);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn replace_in_blob(blob: &mut Blob, moved: &MovedBlob) -> Result<(), Rejection> {
+    copy::compare_and_set(blob, moved)?;
+
+    let copies = &moved.blob.copies;
+    let backends: BTreeSet<_> = copies.iter().map(|copy| copy.backend).collect();
+    // Two copies on one backend would be lost together.
+    if copies.is_empty() || backends.len() != copies.len() {
+        return Err(Rejection::Malformed);
+    }
+    Ok(())
 }

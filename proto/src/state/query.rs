@@ -14,13 +14,13 @@ use crate::name::{BucketName, ObjectKey};
 use crate::object::VersionEntry;
 use crate::object::selector::VersionSelector;
 use crate::row::{AccessKey, Bucket, Upload, UploadPart, User};
+use crate::state::bucket::import;
 use crate::state::key::{self, Prefix};
 use crate::state::query::merge::{ListMerge, Listing};
 use crate::state::{
-    audit, backend, bucket, cluster_status, copy, damage, deleted_bucket, events, inventory,
-    key_ring, link, member, move_source, named_key, pending_write_back, remote, restore, revision,
-    role, rows, share, sso, stored_operation, switchover, tier, tiering, tombstone, underway,
-    unsent, user, user_rules, version,
+    audit, backend, cluster_status, copy, damage, deleted_bucket, events, inventory, key_ring,
+    link, member, move_source, named_key, pending_write_back, remote, restore, revision, rows,
+    session, share, sso, stored_operation, tier, tiering, tombstone, underway, unsent, version,
 };
 use crate::tables::{Reader, scan};
 
@@ -29,24 +29,24 @@ use crate::tables::{Reader, scan};
 pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
     match query {
         Query::Cluster => Answer::Cluster(crate::state::cluster(reader)),
-        Query::Bucket(name) => Answer::Bucket(bucket::by_name(reader, name)),
+        Query::Bucket(name) => Answer::Bucket(rows::bucket::by_name(reader, name)),
         Query::BucketById(id) => Answer::Bucket(deleted_bucket::row_or_area(reader, *id)),
         Query::DeletedBuckets => Answer::Buckets(deleted_bucket::recoverable(reader)),
-        Query::BucketExtras(id) => Answer::BucketExtras(bucket::extras(reader, *id)),
-        Query::ImportedFrom { source } => Answer::BucketExtras(super::import::find(reader, source)),
+        Query::BucketExtras(id) => Answer::BucketExtras(rows::bucket::extras(reader, *id)),
+        Query::ImportedFrom { source } => Answer::BucketExtras(import::find(reader, source)),
         Query::Buckets { owner, after, prefix, limit } => {
             Answer::Buckets(buckets(reader, *owner, after.as_ref(), prefix, *limit))
         }
         Query::UnsettledBuckets { limit } => Answer::Buckets(unsettled(reader, *limit)),
-        Query::AccessKey(id) => Answer::AccessKey(user_rules::access_key(reader, id)),
+        Query::AccessKey(id) => Answer::AccessKey(session::key_with_rules(reader, id)),
         Query::AccessKeys { user, after, limit } => {
             Answer::AccessKeys(access_keys(reader, *user, after.as_deref(), *limit))
         }
-        Query::User(id) => Answer::User(user::for_display(reader, *id)),
+        Query::User(id) => Answer::User(rows::user::for_display(reader, *id)),
         Query::CompletedCall(call) => {
             Answer::CompletedCall(rows::get(reader, &key::completed_call(*call)))
         }
-        Query::DeletedUser(name) => Answer::User(user::last_deleted(reader, name)),
+        Query::DeletedUser(name) => Answer::User(rows::user::last_deleted(reader, name)),
         Query::StoredKey(id) => Answer::AccessKey(rows::get(reader, &key::access_key(id))),
         Query::Revision(entity) => Answer::Revision(revision::of(reader, entity)),
         Query::ChangeRecords { after, limit } => {
@@ -58,8 +58,8 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         }
         Query::Users { after, limit } => Answer::Users(users(reader, *after, *limit)),
         Query::UserRules(id) => {
-            let row = user_rules::of(reader, *id);
-            Answer::UserRules { groups: user_rules::groups_of(reader, &row), row }
+            let row = rows::user_rules::of(reader, *id);
+            Answer::UserRules { groups: rows::user_rules::groups_of(reader, &row), row }
         }
         Query::UserGroups => Answer::UserGroups(rows::all(reader, &key::all(Prefix::UserGroup))),
         Query::KeyRing => Answer::KeyRing {
@@ -137,23 +137,21 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         Query::Remotes => Answer::Remotes(remote::all(reader)),
         Query::RecoveryPointNotes => Answer::RecoveryPointNotes(remote::notes(reader)),
         Query::StoredOperations => Answer::StoredOperations(stored_operation::all(reader)),
-        Query::Switchovers => Answer::Switchovers(switchover::all(reader)),
+        Query::Switchovers => Answer::Switchovers(rows::switchover::all(reader)),
         Query::Links { bucket, .. } => Answer::Links(link::progress(reader, *bucket)),
         Query::Unsent { bucket, link, lane, from, limit, .. } => {
-            Answer::Unsent(unsent::page(reader, (*bucket, *link), *lane, *from, *limit))
+            Answer::Unsent(rows::unsent::page(reader, (*bucket, *link), *lane, *from, *limit))
         }
         Query::PlacesOf { bucket, key, version } => {
-            Answer::Places(unsent::places(reader, *bucket, key, *version))
+            Answer::Places(rows::unsent::places(reader, *bucket, key, *version))
         }
-        Query::Roles { name } => Answer::Roles(role::named(reader, name.as_deref())),
+        Query::Roles { name } => Answer::Roles(rows::role::named(reader, name.as_deref())),
         Query::Inventories { bucket } => Answer::Inventories(inventory::of(reader, *bucket)),
         Query::Shares { user, id } => Answer::Shares(share::of(reader, *user, id.as_deref())),
         Query::AuditRecords { before, user, text, limit, .. } => {
             Answer::AuditRecords(audit::search(reader, *before, (*user, text), *limit))
         }
-        Query::Sessions { user, limit } => {
-            Answer::AccessKeys(role::sessions(reader, *user, *limit))
-        }
+        Query::Sessions { user, limit } => Answer::AccessKeys(session::list(reader, *user, *limit)),
         Query::NamedKeys { name } => Answer::NamedKeys(named_key::named(reader, name.as_deref())),
         Query::TombstoneOf { bucket, key, version, .. } => {
             Answer::Tombstone(tombstone::find(reader, *bucket, key, *version))
@@ -166,7 +164,7 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         }
         Query::Taken { .. } => Answer::Taken(rows::all(reader, &key::all(Prefix::Taken))),
         Query::SourceTotals { bucket, .. } => {
-            Answer::SourceTotals(pending_write_back::totals(reader, *bucket))
+            Answer::SourceTotals(rows::pending_write_back::totals(reader, *bucket))
         }
         Query::PendingWriteBacks { bucket, from, limit, .. } => Answer::PendingWriteBacks(
             pending_write_back::page(reader, (Prefix::PendingWriteBack, *bucket), from, *limit),
@@ -181,7 +179,7 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
             pending_write_back::page(reader, (Prefix::OutOfBandWrite, *bucket), from, *limit),
         ),
         Query::Successors { garbage, .. } => Answer::Successors {
-            is_tracked: move_source::is_tracked(reader),
+            is_tracked: rows::move_source::is_tracked(reader),
             rows: move_source::successors(reader, garbage),
         },
         Query::SourcesOf { copy, .. } => Answer::MoveSources(move_source::of_copy(reader, *copy)),

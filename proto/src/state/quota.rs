@@ -10,7 +10,7 @@ use crate::row::quota::{HeldShare, Quota, QuotaShare};
 use crate::row::rules::BucketRules;
 use crate::row::{Bucket, ShardBucket};
 use crate::state::context::{ApplyResult, Context};
-use crate::state::{bucket, key, rows, user_rules, version};
+use crate::state::{key, rows, version};
 
 /// Whether a write of `added` bytes fits into this shard's share. One that makes the bucket no
 /// larger always does. Refused bytes get no row, so the command can be repeated with them.
@@ -32,7 +32,7 @@ pub(crate) fn check(
 
 /// Marks the buckets of a user whose quota has changed.
 pub(crate) fn mark_buckets(context: &mut Context<'_>, user: UserId) {
-    for row in bucket::of_owner(context.tables, user) {
+    for row in rows::bucket::of_owner(context.tables, user) {
         let rules = BucketRules { has_quota: true, ..row.rules };
         rows::put(context.tables, key::bucket(row.id), &Bucket { rules, ..row });
     }
@@ -42,12 +42,12 @@ pub(crate) fn mark_buckets(context: &mut Context<'_>, user: UserId) {
 /// buckets.
 pub(crate) fn begin_quota_round(context: &mut Context<'_>, id: BucketId) -> ApplyResult {
     let row: Bucket = rows::get(context.tables, &key::bucket(id)).ok_or(Rejection::NoSuchBucket)?;
-    let user = user_rules::of(context.tables, row.owner).quota;
+    let user = rows::user_rules::of(context.tables, row.owner).quota;
     let buckets = match user == Quota::default() {
         true => vec![row],
-        false => bucket::of_owner(context.tables, row.owner),
+        false => rows::bucket::of_owner(context.tables, row.owner),
     };
-    let limited = |row: Bucket| (row.id, bucket::extras(context.tables, row.id).quota);
+    let limited = |row: Bucket| (row.id, rows::bucket::extras(context.tables, row.id).quota);
     let buckets = buckets.into_iter().map(limited).collect();
     Ok(Response::Sharing { round: context.position_number(), user, buckets })
 }

@@ -5,7 +5,7 @@
 use crate::response::Response;
 use crate::row::link::{Contact, Presence};
 use crate::state::context::Context;
-use crate::state::{key, link, rows, upgrade};
+use crate::state::{key, rows, upgrade};
 
 /// The presence to record with an attempt to reach a remote.
 pub(crate) fn after_attempt(context: &Context<'_>, remote: &str, former: Presence) -> Presence {
@@ -14,7 +14,7 @@ pub(crate) fn after_attempt(context: &Context<'_>, remote: &str, former: Presenc
     }
 
     let must_rejoin = former.was_absent(context.now)
-        && link::of_bucket(context.tables, None).iter().any(|link| link.has_reached(remote));
+        && rows::link::of_bucket(context.tables, None).iter().any(|link| link.has_reached(remote));
     Presence { tried_at: context.now, must_rejoin }
 }
 

@@ -8,7 +8,7 @@ use crate::row::BucketExtras;
 use crate::row::replication::{Receipt, RecoveryPointNote, Remote, SILENCE_MIN_MS, USER_PREFIX};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
-use crate::state::{access_key, cluster_status, revision, rows, site, user};
+use crate::state::{cluster_status, revision, rows, site_changes};
 use crate::tables::Reader;
 use crate::time::TimeMs;
 
@@ -52,7 +52,7 @@ pub(crate) fn pause(context: &mut Context<'_>, name: &str, is_paused: bool) -> A
     let is_restored = row.is_restored && is_paused;
     rows::put(context.tables, key::remote(name), &Remote { is_paused, is_restored, ..row });
     if !is_paused {
-        site::set_restored(context, false);
+        site_changes::set_restored(context, false);
     }
     Ok(Response::Done)
 }
@@ -69,7 +69,7 @@ pub(crate) fn await_refill(context: &mut Context<'_>, name: &str, awaits_refill:
 pub(crate) fn pause_all(context: &mut Context<'_>) {
     for row in all(context.tables) {
         rows::put(context.tables, key::remote(&row.name), &Remote { is_paused: true, ..row });
-        site::set_restored(context, true);
+        site_changes::set_restored(context, true);
     }
     if revision::is_enabled(context.tables) {
         mark_paused_as_restored(context);
@@ -151,10 +151,10 @@ pub(crate) fn note_recovery_points(
 
 /// A report may have been in flight when its site was removed, and must not bring back that site's recovery points.
 fn has_lost_access(reader: &dyn Reader, sender: &str) -> bool {
-    let user = user::by_name(reader, &format!("{USER_PREFIX}{sender}"));
+    let user = rows::user::by_name(reader, &format!("{USER_PREFIX}{sender}"));
 
     cluster_status::get(reader).command_level >= MIRROR_LEVEL
-        && user.is_some_and(|user| access_key::of_user(reader, user.id).is_empty())
+        && user.is_some_and(|user| rows::access_key::of_user(reader, user.id).is_empty())
 }
 
 /// The last interruption of a sender's progress reports, if the next one arrives now.

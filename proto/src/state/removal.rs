@@ -9,28 +9,24 @@
 //!
 //! Between sites that mirror a bucket, the simpler rules of `mirror/removal.rs` apply instead.
 
-use std::ops::Bound;
-
 use crate::command::Target;
 use crate::command::replication::RemoveReplica;
 use crate::id::{BucketId, UserId, VersionId};
-use crate::name::ObjectKey;
 use crate::object::replication_status::{MirrorState, ReplicationStatus};
 use crate::object::selector::VersionSelector;
 use crate::object::{DeleteMarker, Version, VersionEntry};
 use crate::response::Response;
 use crate::row::ShardBucket;
 use crate::row::link::{Lane, Link, Unsent, UnsentPlace};
-use crate::row::replication::ReplicationRule;
 use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone};
+use crate::state::cause::Cause;
 use crate::state::context::{ApplyResult, Context};
-use crate::state::events::Cause;
-use crate::state::key::{self, Prefix};
+use crate::state::removal_queue::{self, SEARCH_MAX};
 use crate::state::unsent::{self, Wanted};
 use crate::state::{
-    deletion_guard, mirror, object, pass, replica, rows, skipped, tombstone, upgrade, version,
+    deletion_guard, guard, install, key, mirror, rows, tombstone, unlink, upgrade, version,
 };
-use crate::tables::{Reader, prefix_end};
+use crate::tables::Reader;
 use crate::time::TimeMs;
 
 /// Tools that purge a key remove its delete marker and its versions within this time.
@@ -38,21 +34,18 @@ const PURGE_MS: u64 = 60 * 60 * 1000;
 /// A delete marker that lifecycle rules remove within this time has hidden no version, unless a client
 /// has erased that version: none expires so soon.
 const LONE_MARKER_MS: u64 = 24 * 60 * 60 * 1000;
-/// The most versions or tombstones of one key that a removal reads.
-pub(super) const SEARCH_MAX: usize = 100;
-
 /// Removes an entry for a client or a lifecycle rule, and queues the removal for other regions.
 pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
     let Target { bucket, key, .. } = target;
     if !upgrade::is_complete(context.tables) {
-        return object::remove(context, target, entry);
+        return unlink::remove_version(context, target, entry);
     }
-    if !is_replicated(entry) {
+    if !removal_queue::is_replicated(entry) {
         return remove_unreplicated(context, target, entry);
     }
 
     // A purge deletes the object elsewhere, so it must not replace a marker that the guard holds.
-    let places = unsent::places(context.tables, *bucket, key, entry.id());
+    let places = rows::unsent::places(context.tables, *bucket, key, entry.id());
     let was_held = places.iter().any(|place| place.lane == Lane::Held);
     let undelivered: Vec<(UnsentPlace, Unsent)> = places
         .into_iter()
@@ -63,7 +56,7 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
     remove_or_keep(context, target, entry);
 
     let removal = classify(context, target, entry);
-    let row = new_tombstone(context, key, (entry.id(), entry.null()), removal);
+    let row = removal_queue::new_tombstone(context, key, (entry.id(), entry.null()), removal);
     if removal == Removal::Cleared {
         let has_passed_guard = !was_held || !undelivered.is_empty();
         if has_passed_guard && version::head(context.tables, *bucket, key).is_none() {
@@ -75,11 +68,11 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
 
     let may_purge = removal == Removal::Undeleted && !was_held;
     let purge_until = if may_purge { context.now.plus_ms(PURGE_MS) } else { TimeMs(0) };
-    record(context, *bucket, &Tombstone { purge_until, ..row }, entry.tags());
+    removal_queue::record(context, *bucket, &Tombstone { purge_until, ..row }, entry.tags());
 
     if removal == Removal::Erased {
         for (place, _) in undelivered {
-            unsent::with_link(context, *bucket, place.link, |context, link| {
+            rows::unsent::with_link(context, *bucket, place.link, |context, link| {
                 deletion_guard::note_write_erased(context, link, key, entry.id());
             });
         }
@@ -89,10 +82,10 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
 
 /// In a mirrored bucket, every site keeps the entries that it has, whether or not others have received them.
 fn remove_or_keep(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
-    if mirror::is_on(context.tables, target.bucket) {
+    if rows::mirror::is_on(context.tables, target.bucket) {
         mirror::recovery::set_aside(context, target, entry);
     } else {
-        object::remove(context, target, entry);
+        unlink::remove_version(context, target, entry);
     }
 }
 
@@ -106,8 +99,9 @@ pub(crate) fn remove_absent(context: &mut Context<'_>, target: &Target, id: Vers
     let older = tombstone::of_key(context.tables, *bucket, key, Some(id), SEARCH_MAX);
     let is_recent = id.time().is_some_and(|at| context.now.since_ms(at) < LONE_MARKER_MS);
     if is_recent && older.iter().all(|row| row.removal.is_of_marker()) {
-        let undelete = new_tombstone(context, key, (id, row.null), Removal::Undeleted);
-        record(context, *bucket, &undelete, &[]);
+        let undelete =
+            removal_queue::new_tombstone(context, key, (id, row.null), Removal::Undeleted);
+        removal_queue::record(context, *bucket, &undelete, &[]);
     }
 }
 
@@ -126,8 +120,8 @@ fn keep_deletions(
             hides: true,
             ..former
         };
-        unsent::with_link(context, bucket, place.link, |context, link| {
-            unsent::insert(context.tables, link, place.lane, &row);
+        rows::unsent::with_link(context, bucket, place.link, |context, link| {
+            rows::unsent::insert(context.tables, link, place.lane, &row);
         });
     }
 }
@@ -140,15 +134,16 @@ fn remove_unreplicated(context: &mut Context<'_>, target: &Target, entry: &Versi
         Removal::Erased => complete_purge(context, target),
         Removal::Cleared if is_unsent_deletion(context, target, entry) => {
             let version = (entry.id(), entry.null());
-            let row = new_tombstone(context, &target.key, version, Removal::Cleared);
+            let row = removal_queue::new_tombstone(context, &target.key, version, Removal::Cleared);
             tombstone::put(context.tables, target.bucket, &row);
         }
         // Lifecycle rules give their marker the same ID in every region, so others may have it too.
         Removal::Undeleted if is_expiry_of_replicated(context.tables, target, entry) => {
             let version = (entry.id(), entry.null());
-            let row = new_tombstone(context, &target.key, version, Removal::Undeleted);
+            let row =
+                removal_queue::new_tombstone(context, &target.key, version, Removal::Undeleted);
             let purge_until = context.now.plus_ms(PURGE_MS);
-            record(context, target.bucket, &Tombstone { purge_until, ..row }, &[]);
+            removal_queue::record(context, target.bucket, &Tombstone { purge_until, ..row }, &[]);
         }
         Removal::Cleared | Removal::Expired | Removal::Purged | Removal::Undeleted => {}
     }
@@ -165,17 +160,18 @@ pub(crate) fn is_needed_after_undelete(
     let entry = version::find(reader, *bucket, key, VersionSelector::Id(id));
     let Some(marker @ VersionEntry::DeleteMarker(_)) = entry else { return false };
 
-    is_replicated(&marker)
+    removal_queue::is_replicated(&marker)
         && upgrade::is_complete(reader)
         && version::head(reader, *bucket, key).is_none()
-        && has_data_below(reader, target, id)
+        && removal_queue::has_data_below(reader, target, id)
 }
 
 /// Whether a lifecycle rule has created this delete marker above a replicated version.
 fn is_expiry_of_replicated(reader: &dyn Reader, target: &Target, marker: &VersionEntry) -> bool {
     marker.replication() == ReplicationStatus::Local
-        && data_below(reader, target.bucket, &target.key, marker.id())
-            .is_some_and(|below| is_replicated(&below) && below.id().of_expiry() == marker.id())
+        && removal_queue::data_below(reader, target.bucket, &target.key, marker.id()).is_some_and(
+            |below| removal_queue::is_replicated(&below) && below.id().of_expiry() == marker.id(),
+        )
 }
 
 /// Whether a removed marker was a client's deletion that a later pass would have sent. A bucket that has
@@ -191,11 +187,6 @@ fn is_unsent_deletion(context: &Context<'_>, target: &Target, marker: &VersionEn
     (is_shared || hid_nothing)
         && marker.replication() == ReplicationStatus::Unasked
         && version::head(context.tables, target.bucket, &target.key).is_none()
-}
-
-/// Whether another region may have the entry.
-pub(super) fn is_replicated(entry: &VersionEntry) -> bool {
-    !matches!(entry.replication(), ReplicationStatus::Unasked | ReplicationStatus::Local)
 }
 
 fn classify(context: &Context<'_>, target: &Target, entry: &VersionEntry) -> Removal {
@@ -215,7 +206,7 @@ fn classify(context: &Context<'_>, target: &Target, entry: &VersionEntry) -> Rem
 /// Otherwise the client only cleans up after versions that are gone here, but not elsewhere.
 fn is_undelete(context: &Context<'_>, target: &Target, marker: &DeleteMarker) -> bool {
     let Target { bucket, key, .. } = target;
-    if has_data_below(context.tables, target, marker.id) {
+    if removal_queue::has_data_below(context.tables, target, marker.id) {
         return true;
     }
 
@@ -223,30 +214,6 @@ fn is_undelete(context: &Context<'_>, target: &Target, marker: &DeleteMarker) ->
     let older = tombstone::of_key(context.tables, *bucket, key, Some(marker.id), SEARCH_MAX);
     context.now.since_ms(marker.modified) < RETENTION_MS
         && older.iter().all(|row| row.removal.is_of_marker())
-}
-
-fn has_data_below(reader: &dyn Reader, target: &Target, id: VersionId) -> bool {
-    data_below(reader, target.bucket, &target.key, id).is_some()
-}
-
-/// The newest data version that is older than `id`. If there are too many delete markers to read, the last
-/// one that was read stands for that version.
-pub(super) fn data_below(
-    reader: &dyn Reader,
-    bucket: BucketId,
-    key: &ObjectKey,
-    id: VersionId,
-) -> Option<VersionEntry> {
-    let from = key::version(bucket, key, id);
-    let end = prefix_end(&key::rows_of_key(Prefix::Version, bucket, key.as_str()));
-    let end = end.unwrap_or_default();
-
-    let older = reader.range(Bound::Excluded(&from), Bound::Excluded(&end));
-    older.enumerate().find_map(|(place, (row_key, value))| {
-        let entry: VersionEntry = rows::decode(&row_key, &value);
-        let is_data = matches!(entry, VersionEntry::Object(_)) && entry.id() < id;
-        (place == SEARCH_MAX || is_data).then_some(entry)
-    })
 }
 
 /// Turns a recent undelete into a purge, once the last version behind the marker is erased.
@@ -260,118 +227,12 @@ fn complete_purge(context: &mut Context<'_>, target: &Target) {
     let Some(undelete) = recent.into_iter().find(|row| row.purge_until > context.now) else {
         return;
     };
-    if has_data_below(context.tables, target, undelete.version) {
+    if removal_queue::has_data_below(context.tables, target, undelete.version) {
         return;
     }
 
     let purge = Tombstone { removal: Removal::Purged, purge_until: TimeMs(0), ..undelete };
-    record(context, *bucket, &purge, &[]);
-}
-
-pub(super) fn new_tombstone(
-    context: &Context<'_>,
-    key: &ObjectKey,
-    (version, null): (VersionId, bool),
-    removal: Removal,
-) -> Tombstone {
-    Tombstone {
-        key: key.clone(),
-        version,
-        null,
-        removal,
-        expires_at: context.now.plus_ms(RETENTION_MS),
-        purge_until: TimeMs(0),
-        mirrored: None,
-        is_missed: false,
-    }
-}
-
-/// Stores a tombstone, and queues it on each link whose rules select a version with these tags.
-fn record(context: &mut Context<'_>, bucket: BucketId, row: &Tombstone, tags: &[(String, String)]) {
-    tombstone::put(context.tables, bucket, row);
-    unsent::forget(context, bucket, &row.key, row.version);
-
-    let rules = unsent::rules(context.tables, bucket);
-    let mut affected = rules.clone();
-    affected.retain(|rule| skipped::is_visible_there(context.tables, &rule.remote, row.removal));
-    skipped::count_while_disabled(context, bucket, &affected, |rule| {
-        (rule.sends_markers || !row.removal.is_of_marker()) && rule.matches(&row.key, tags)
-    });
-
-    for rule in unsent::deciding(&rules, |rule| rule.selects(&row.key, tags)) {
-        unsent::with_link(context, bucket, rule.link(), |context, link| {
-            queue(context, link, rule, Lane::New, row);
-        });
-    }
-}
-
-/// Queues a removal on one link, unless the rule excludes it or it is queued already.
-pub(crate) fn queue(
-    context: &mut Context<'_>,
-    link: &mut Link,
-    rule: &ReplicationRule,
-    lane: Lane,
-    tombstone: &Tombstone,
-) {
-    let places = unsent::places(context.tables, link.bucket, &tombstone.key, tombstone.version);
-    let is_queued = places.iter().any(|place| place.link == link.id);
-    if is_queued || tombstone.removal.is_of_marker() && !rule.sends_markers {
-        return;
-    }
-
-    // A pass only repeats removals, but a plain S3 service may have missed an erasure.
-    let is_new = lane == Lane::New;
-    let is_sending_existing = link.pass.as_ref().is_some_and(|pass| !pass.is_refill);
-    let may_be_missed = is_new || is_sending_existing && tombstone.removal == Removal::Erased;
-    let hides = may_be_missed && may_hide(context, link, rule, tombstone);
-    let is_held = hides && deletion_guard::admit(context, link, &tombstone.key) == Lane::Held;
-    let lane = if is_held { Lane::Held } else { lane };
-    let is_undelete = is_new && tombstone.removal == Removal::Undeleted;
-    if is_undelete && version::head(context.tables, link.bucket, &tombstone.key).is_some() {
-        deletion_guard::note_restored(context, link, &tombstone.key);
-    }
-
-    let row = Unsent {
-        hides,
-        reports_absence: false,
-        number: unsent::next_number(link),
-        key: tombstone.key.clone(),
-        version: tombstone.version,
-        null: tombstone.null,
-        size_bytes: 0,
-        queued_at: context.now,
-        is_whole: false,
-        revision: 0,
-        storage_class: rule.storage_class.clone(),
-        restores: rule.restores_archives,
-        refusal: String::new(),
-        removal: Some(tombstone.removal),
-        revival: Revival::Never,
-        has_lock_history: true,
-        erased_in: Vec::new(),
-    };
-    unsent::insert(context.tables, link, lane, &row);
-}
-
-/// Whether a removal may leave its key without a current object at the destination. A plain S3 service
-/// follows the current version, so it gets a delete marker if no replicated object remains.
-fn may_hide(
-    context: &Context<'_>,
-    link: &Link,
-    rule: &ReplicationRule,
-    tombstone: &Tombstone,
-) -> bool {
-    match tombstone.removal {
-        Removal::Purged => true,
-        Removal::Undeleted | Removal::Cleared | Removal::Expired => false,
-        Removal::Erased
-            if rule.sends_markers && unsent::is_foreign(context.tables, &link.remote) =>
-        {
-            let head = version::head(context.tables, link.bucket, &tombstone.key);
-            head.is_none_or(|head| head.replication.status == ReplicationStatus::Unasked)
-        }
-        Removal::Erased => false,
-    }
+    removal_queue::record(context, *bucket, &purge, &[]);
 }
 
 /// After an undelete was delivered, offers the version that it uncovered: a lifecycle rule may have
@@ -386,13 +247,13 @@ pub(crate) fn offer_uncovered(
     let key = &undelete.key;
     let Some(head) = version::head(context.tables, link.bucket, key) else { return };
     let entry = VersionEntry::Object(head);
-    if entry.id() > undelete.version || !is_replicated(&entry) {
+    if entry.id() > undelete.version || !removal_queue::is_replicated(&entry) {
         return;
     }
 
     // The destination's own tombstone may have expired.
     let uncovered = (link.bucket, key, entry.id());
-    let far = pass::destination_of(context, link);
+    let far = rows::link::destination_of(context, link);
     if far.is_some_and(|far| tombstone::erased_in(context.tables, uncovered).contains(&far)) {
         return;
     }
@@ -401,11 +262,11 @@ pub(crate) fn offer_uncovered(
     let rule = rules.iter().find(|rule| rule.link() == link.id && rule.selects(key, entry.tags()));
     let Some(rule) = rule.filter(|rule| !rule.excludes(&entry)) else { return };
 
-    let places = unsent::places(context.tables, link.bucket, key, entry.id());
+    let places = rows::unsent::places(context.tables, link.bucket, key, entry.id());
     if places.iter().any(|place| place.link == link.id) {
         let wanted = Wanted { key, entry: &entry, rule, lane: Lane::New, is_whole: true };
         unsent::queue(context, link, wanted);
-        return allow_revival(context, link, (key, entry.id()), Revival::IfExpired);
+        return removal_queue::allow_revival(context, link, (key, entry.id()), Revival::IfExpired);
     }
 
     let row = Unsent {
@@ -422,34 +283,19 @@ pub(crate) fn offer_uncovered(
         ..undelete.clone()
     };
     let lane = if lane == Lane::Existing { lane } else { Lane::New };
-    unsent::insert(context.tables, link, lane, &row);
-}
-
-/// Lets the queued row of a version override tombstones at the destination.
-pub(crate) fn allow_revival(
-    context: &mut Context<'_>,
-    link: &Link,
-    (key, version): (&ObjectKey, VersionId),
-    revival: Revival,
-) {
-    let places = unsent::places(context.tables, link.bucket, key, version);
-    for place in places.into_iter().filter(|place| place.link == link.id) {
-        rows::update::<Unsent>(context.tables, key::unsent(link.bucket, place), |row| {
-            row.revival = row.revival.max(revival);
-        });
-    }
+    rows::unsent::insert(context.tables, link, lane, &row);
 }
 
 /// Applies a removal that another region has sent.
 pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica) -> ApplyResult {
-    replica::versioned(context, &remove.target)?;
+    guard::versioned_bucket(context, &remove.target)?;
 
     match remove.mirrored.clone() {
         Some(sent) => mirror::removal::receive(context, remove, sent),
         None => receive_from_region(context, remove),
     }
 
-    replica::note_taken(context, remove.target.bucket, remove.taken);
+    rows::link::note_taken(context, remove.target.bucket, remove.taken);
     Ok(Response::Replicated { index: context.version_id().index, is_newest: false })
 }
 
@@ -465,27 +311,34 @@ fn receive_from_region(context: &mut Context<'_>, remove: &RemoveReplica) {
                 receive_cleared(context, remove);
             }
         }
-        (Some(entry @ VersionEntry::Object(_)), false) if is_replicated(entry) => {
+        (Some(entry @ VersionEntry::Object(_)), false) if removal_queue::is_replicated(entry) => {
             let version = (*bucket, key, remove.version);
             tombstone::set_removed_in(context.tables, version, remove.sender, Some(remove.removal));
 
             // A region that is still to receive the version has ignored its removal.
             let erased_in = tombstone::erased_in(context.tables, version);
-            for place in unsent::places(context.tables, *bucket, key, remove.version) {
+            for place in rows::unsent::places(context.tables, *bucket, key, remove.version) {
                 rows::update::<Unsent>(context.tables, key::unsent(*bucket, place), |row| {
                     row.erased_in.clone_from(&erased_in);
                 });
             }
         }
-        (Some(entry @ VersionEntry::DeleteMarker(_)), true) if is_replicated(entry) => {
+        (Some(entry @ VersionEntry::DeleteMarker(_)), true)
+            if removal_queue::is_replicated(entry) =>
+        {
             receive_undelete(context, remove, Some(entry));
         }
         (Some(entry @ VersionEntry::DeleteMarker(_)), true)
             if remove.removal == Removal::Undeleted
                 && is_expiry_of_replicated(context.tables, &remove.target, entry) =>
         {
-            object::remove(context, &remove.target, entry);
-            let row = new_tombstone(context, key, (remove.version, remove.null), remove.removal);
+            unlink::remove_version(context, &remove.target, entry);
+            let row = removal_queue::new_tombstone(
+                context,
+                key,
+                (remove.version, remove.null),
+                remove.removal,
+            );
             let row = of_present_marker(context, row);
             tombstone::put(context.tables, *bucket, &row);
         }
@@ -498,12 +351,17 @@ fn receive_from_region(context: &mut Context<'_>, remove: &RemoveReplica) {
 /// Adds the marker, or remembers it for a version that a third region is still to send.
 fn receive_cleared(context: &mut Context<'_>, remove: &RemoveReplica) {
     let Target { bucket, key, .. } = &remove.target;
-    if has_data_below(context.tables, &remove.target, remove.version) {
+    if removal_queue::has_data_below(context.tables, &remove.target, remove.version) {
         return add_marker(context, remove, remove.version);
     }
 
     if tombstone::find(context.tables, *bucket, key, remove.version).is_none() {
-        let row = new_tombstone(context, key, (remove.version, remove.null), remove.removal);
+        let row = removal_queue::new_tombstone(
+            context,
+            key,
+            (remove.version, remove.null),
+            remove.removal,
+        );
         tombstone::put(context.tables, *bucket, &row);
     }
 }
@@ -526,7 +384,7 @@ pub(crate) fn restore_cleared_marker(
 
     // An operator recovers the object. If the sender still has the marker, it sends that too.
     if revival == Revival::Always {
-        unsent::forget(context, *bucket, key, id);
+        rows::unsent::forget(context, *bucket, key, id);
         return tombstone::delete(context.tables, *bucket, key, id);
     }
 
@@ -546,10 +404,15 @@ fn receive_undelete(
     }
 
     // An expiration stays local, so its purge deletes only an object that had expired here too.
-    let below = data_below(context.tables, *bucket, key, remove.version);
+    let below = removal_queue::data_below(context.tables, *bucket, key, remove.version);
     let is_expiry = below.is_some_and(|data| data.id().of_expiry() == remove.version);
     if remove.removal == Removal::Purged && is_expiry && !had_marker {
-        let row = new_tombstone(context, key, (remove.version, remove.null), remove.removal);
+        let row = removal_queue::new_tombstone(
+            context,
+            key,
+            (remove.version, remove.null),
+            remove.removal,
+        );
         return tombstone::put(context.tables, *bucket, &row);
     }
 
@@ -557,10 +420,15 @@ fn receive_undelete(
     if remove.removal == Removal::Purged && remove.version == remove.version.of_expiry() {
         if marker.is_none() {
             tombstone::delete(context.tables, *bucket, key, remove.version);
-            unsent::forget(context, *bucket, key, remove.version);
+            rows::unsent::forget(context, *bucket, key, remove.version);
             add_marker(context, remove, remove.version);
         }
-        let row = new_tombstone(context, key, (remove.version, remove.null), remove.removal);
+        let row = removal_queue::new_tombstone(
+            context,
+            key,
+            (remove.version, remove.null),
+            remove.removal,
+        );
         return tombstone::put(context.tables, *bucket, &row);
     }
 
@@ -570,14 +438,15 @@ fn receive_undelete(
         add_marker(context, remove, remove.version.of_expiry());
     }
     if let Some(marker) = marker {
-        object::remove(context, &remove.target, marker);
+        unlink::remove_version(context, &remove.target, marker);
     }
 
-    let row = new_tombstone(context, key, (remove.version, remove.null), remove.removal);
+    let row =
+        removal_queue::new_tombstone(context, key, (remove.version, remove.null), remove.removal);
     let row = if marker.is_some() { of_present_marker(context, row) } else { row };
     if marker.is_some_and(|marker| marker.replication() != ReplicationStatus::Replica) {
         // The sender may have no link to some region that received the marker from here.
-        record(context, *bucket, &row, &[]);
+        removal_queue::record(context, *bucket, &row, &[]);
     } else {
         tombstone::put(context.tables, *bucket, &row);
         if marker.is_some() {
@@ -595,9 +464,9 @@ fn of_present_marker(context: &Context<'_>, row: Tombstone) -> Tombstone {
 fn queue_for_services(context: &mut Context<'_>, bucket: BucketId, row: &Tombstone) {
     let rules = unsent::rules(context.tables, bucket);
     for rule in unsent::deciding(&rules, |rule| rule.selects(&row.key, &[])) {
-        if unsent::is_foreign(context.tables, &rule.remote) {
-            unsent::with_link(context, bucket, rule.link(), |context, link| {
-                queue(context, link, rule, Lane::New, row);
+        if rows::unsent::is_foreign(context.tables, &rule.remote) {
+            rows::unsent::with_link(context, bucket, rule.link(), |context, link| {
+                removal_queue::queue(context, link, rule, Lane::New, row);
             });
         }
     }
@@ -623,5 +492,5 @@ fn sort_in_marker(context: &mut Context<'_>, target: &Target, id: VersionId, own
         replication: ReplicationStatus::Replica,
         mirror: MirrorState::default(),
     };
-    replica::sort_in(context, target, &VersionEntry::DeleteMarker(marker));
+    install::in_order(context, target, &VersionEntry::DeleteMarker(marker));
 }

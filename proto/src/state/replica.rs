@@ -4,27 +4,23 @@
 
 use crate::command::replication::{BeginReplica, PutReplica, ReplicaBytes, upload_of_replica};
 use crate::command::{SendToTier, Target};
-use crate::id::{BucketId, UploadId, VersionId};
+use crate::id::{UploadId, VersionId};
 use crate::object::replication::{LockRule, ReplicationState};
 use crate::object::replication_status::ReplicationStatus;
 use crate::object::selector::VersionSelector;
 use crate::object::{Body, Version, VersionEntry};
-use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::link::Taken;
 use crate::row::tombstone::{Removal, Revival};
-use crate::row::{BlobOwner, ShardBucket, Versioning};
+use crate::row::{BlobOwner, ShardBucket};
 use crate::state::context::{ApplyResult, Context};
-use crate::state::events::{self, Happening};
-use crate::state::guard::{self, Intent};
 use crate::state::{
-    alias, blob, key, mirror, order, quota, removal, rows, tombstone, transition, unsent, upgrade,
-    upload, version,
+    blob, garbage, guard, install, mirror, order, quota, removal, rows, tombstone, transition,
+    unsent, upgrade, upload, upload_parts, version,
 };
 
 pub(crate) fn put(context: &mut Context<'_>, put: &PutReplica) -> ApplyResult {
-    let bucket = versioned(context, &put.target)?;
+    let bucket = guard::versioned_bucket(context, &put.target)?;
     if let ReplicaBytes::Whole(blob) = &put.bytes {
         guard::new_bytes(context, blob)?;
     }
@@ -42,17 +38,8 @@ pub(crate) fn put(context: &mut Context<'_>, put: &PutReplica) -> ApplyResult {
         }
         None => add(context, put, &bucket)?,
     };
-    note_taken(context, put.target.bucket, put.taken);
+    rows::link::note_taken(context, put.target.bucket, put.taken);
     Ok(Response::Replicated { index: context.version_id().index, is_newest })
-}
-
-pub(crate) fn note_taken(context: &mut Context<'_>, bucket: BucketId, taken: Option<Taken>) {
-    let Some(taken) = taken else { return };
-
-    let row_key = key::taken(bucket, taken.source);
-    if rows::get::<Taken>(context.tables, &row_key).is_none_or(|row| row.number <= taken.number) {
-        rows::put(context.tables, row_key, &taken);
-    }
 }
 
 fn is_removed(context: &Context<'_>, put: &PutReplica) -> bool {
@@ -63,17 +50,12 @@ fn is_removed(context: &Context<'_>, put: &PutReplica) -> bool {
 
 pub(crate) fn begin(context: &mut Context<'_>, begin: &BeginReplica) -> ApplyResult {
     let create = &begin.upload;
-    versioned(context, &create.target)?;
+    guard::versioned_bucket(context, &create.target)?;
     let upload = upload_id(context, &create.target, begin.version);
     if upload::find(context.tables, &create.target, upload).is_err() {
         upload::open(context, create, upload);
     }
     Ok(Response::UploadCreated { upload })
-}
-
-pub(crate) fn versioned(context: &Context<'_>, target: &Target) -> Result<ShardBucket, Rejection> {
-    let bucket = guard::bucket(context, target, Intent::Add)?;
-    (bucket.versioning == Versioning::Enabled).then_some(bucket).ok_or(Rejection::Unversioned)
 }
 
 fn upload_id(context: &Context<'_>, target: &Target, version: VersionId) -> UploadId {
@@ -103,10 +85,10 @@ fn known(context: &Context<'_>, put: &PutReplica) -> Result<Option<VersionEntry>
 fn discard_bytes(context: &mut Context<'_>, put: &PutReplica) {
     match &put.bytes {
         ReplicaBytes::Absent => {}
-        ReplicaBytes::Whole(blob) => blob::discard_new(context, blob),
+        ReplicaBytes::Whole(blob) => garbage::discard_new(context, blob),
         ReplicaBytes::Uploaded { .. } => {
             let upload = upload_id(context, &put.target, put.entry.id());
-            upload::remove(context, &put.target, upload, &[]);
+            upload_parts::remove_upload(context, &put.target, upload, &[]);
         }
     }
 }
@@ -165,7 +147,7 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
         }
         marker @ VersionEntry::DeleteMarker(_) => marker.clone(),
     };
-    let is_mirrored = mirror::is_on(context.tables, *bucket);
+    let is_mirrored = rows::mirror::is_on(context.tables, *bucket);
     let is_expiry = is_mirrored
         && matches!(entry, VersionEntry::DeleteMarker(_))
         && entry.replication() == ReplicationStatus::Local;
@@ -184,7 +166,7 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
     if upgrade::is_complete(context.tables) || put.revival != Revival::Never {
         // This replica has overridden any tombstone that it has.
         tombstone::delete(context.tables, *bucket, key, entry.id());
-        unsent::forget(context, *bucket, key, entry.id());
+        rows::unsent::forget(context, *bucket, key, entry.id());
     }
 
     if let VersionEntry::Object(version) = &entry {
@@ -197,7 +179,7 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
         tombstone::set_removed_in(context.tables, version, *far, Some(Removal::Erased));
     }
 
-    let newer = sort_in(context, &put.target, &entry);
+    let newer = install::in_order(context, &put.target, &entry);
     if overridden.is_some() || has_own_tags {
         mirror::queue_for_sites(context, &put.target, &entry);
     }
@@ -216,45 +198,6 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
         transition::send(context, &send)?;
     }
     Ok(newer.is_none())
-}
-
-/// Stores an entry in the order of its ID. Returns the key's newest entry, if that is another one.
-pub(crate) fn sort_in(
-    context: &mut Context<'_>,
-    Target { bucket, key, .. }: &Target,
-    entry: &VersionEntry,
-) -> Option<VersionEntry> {
-    order::share(context, *bucket);
-    order::note_seen(context, *bucket, entry.id());
-    version::adopt_null_head(context, *bucket, key);
-    let newest = version::newest(context.tables, *bucket, key);
-    if planted::is(PlantedFault::MarkerRemovesVersion)
-        && let (VersionEntry::DeleteMarker(_), Some(newest)) = (entry, &newest)
-    {
-        version::remove_entry(context, *bucket, key, newest);
-    }
-
-    let newer = newest.filter(|newest| newest.id() > entry.id());
-    if newer.is_none() {
-        unsent::queue_arrived(context, *bucket, key, entry);
-    }
-    rows::put(context.tables, version::row_key(*bucket, key, entry), entry);
-    alias::add(context.tables, *bucket, key, entry);
-    version::update_counters(context, *bucket, |row| {
-        row.size_bytes = row.size_bytes.saturating_add(entry.size_bytes());
-        row.compression_saved_bytes =
-            row.compression_saved_bytes.saturating_add(entry.compression_saved_bytes());
-    });
-    if newer.is_none() || planted::is(PlantedFault::LastArrivalWins) {
-        version::set_head(context, *bucket, key, entry.clone().object().as_ref());
-    }
-
-    let happening = match entry {
-        VersionEntry::Object(_) => Happening::Created,
-        VersionEntry::DeleteMarker(_) => Happening::MarkerCreated,
-    };
-    events::report(context, *bucket, key, happening, entry);
-    newer
 }
 
 /// The version with its local blobs, which become live. Changes nothing if it fails.

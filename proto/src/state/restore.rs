@@ -7,11 +7,11 @@ use crate::object::{Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::RestoreRow;
+use crate::state::cause::{Cause, Happening};
 use crate::state::context::{ApplyResult, Context};
-use crate::state::events::{self, Cause, Happening};
 use crate::state::guard::{self, Intent};
 use crate::state::key::{self, Prefix};
-use crate::state::{rows, version};
+use crate::state::{events, rows, version};
 use crate::tables::Reader;
 use crate::time::TimeMs;
 
@@ -55,7 +55,7 @@ pub(crate) fn request(context: &mut Context<'_>, request: &RequestRestore) -> Ap
         _ => {}
     }
     let readable_until = archived.restore.and_then(|former| former.readable_until);
-    forget(context, &version);
+    rows::restore::forget(context, &version);
     let number = context.position_number();
     let restore = Restore {
         number,
@@ -84,7 +84,7 @@ pub(crate) fn finish(context: &mut Context<'_>, finish: &FinishRestore) -> Apply
     let row: RestoreRow =
         rows::get(context.tables, &key::restore(finish.restore)).ok_or(Rejection::Superseded)?;
     let (version, restore) = restored(context, &row)?;
-    forget(context, &version);
+    rows::restore::forget(context, &version);
     let until = Some(finish.until);
     let row = RestoreRow { until, ..row };
     rows::put(context.tables, key::restored(finish.until, row.number), &row);
@@ -102,21 +102,10 @@ pub(crate) fn end(context: &mut Context<'_>, expired: &FinishRestore) -> ApplyRe
     let row_key = key::restored(expired.until, expired.restore);
     let row: RestoreRow = rows::get(context.tables, &row_key).ok_or(Rejection::Superseded)?;
     let (version, _) = restored(context, &row)?;
-    forget(context, &version);
+    rows::restore::forget(context, &version);
     context.cause = Some(Cause::Lifecycle);
     set(context, &row, version, None, Happening::RestoreExpired);
     Ok(Response::Done)
-}
-
-/// Deletes the rows of a version's restore: the version is deleted, has left the archive, or is
-/// asked for again.
-pub(crate) fn forget(context: &mut Context<'_>, version: &Version) {
-    let restore = version.archived.as_ref().and_then(|archived| archived.restore);
-    let Some(Restore { number, readable_until, .. }) = restore else { return };
-    context.tables.delete(&key::restore(number));
-    if let Some(until) = readable_until {
-        context.tables.delete(&key::restored(until, number));
-    }
 }
 
 /// The version of a row, if that is still its restore.

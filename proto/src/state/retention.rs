@@ -10,39 +10,21 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::{BlobRow, BlobState};
 use crate::state::context::{ApplyResult, Context};
-use crate::state::key::{self, Prefix};
-use crate::state::{blob, guard, rows};
-use crate::tables::Reader;
+use crate::state::rows::retention::EXPIRED;
+use crate::state::{blob, garbage, guard, key, rows};
 use crate::time::TimeMs;
 
-/// The due time of garbage that no backup needs: any retention has passed since then.
-const EXPIRED: TimeMs = TimeMs(0);
-
-pub(super) fn is_tracked(reader: &dyn Reader) -> bool {
-    reader.get(&key::all(Prefix::RetentionTracked)).is_some()
-}
-
-pub(super) fn track(context: &mut Context<'_>) -> Response {
-    context.tables.put(key::all(Prefix::RetentionTracked), Vec::new());
-    Response::Done
-}
-
-/// The deletion time for bytes that no client could ever read.
-pub(super) fn due_time_of_unused(context: &Context<'_>, untracked: TimeMs) -> TimeMs {
-    if is_tracked(context.tables) { EXPIRED } else { untracked }
-}
-
 /// Releases a part of an open upload. No quota counts such parts, so they could fill the disks if retained.
-pub(super) fn release_part(context: &mut Context<'_>, part: &Blob) {
-    let ready_at = due_time_of_unused(context, blob::drained_at(context));
+pub(crate) fn release_part(context: &mut Context<'_>, part: &Blob) {
+    let ready_at = rows::retention::due_time_of_unused(context, blob::drained_at(context));
     blob::release_into(context, part, &BlobState::garbage(ready_at, false));
 }
 
 /// Releases a blob of a deleted or overwritten version.
-pub(super) fn release_deleted(context: &mut Context<'_>, bucket: BucketId, deleted: &Blob) {
+pub(crate) fn release_deleted(context: &mut Context<'_>, bucket: BucketId, deleted: &Blob) {
     // A pack is retained as a whole, and has other copies than its last member.
     let is_packed = deleted.copies.iter().any(|copy| copy.in_pack().is_some());
-    if is_packed || !is_tracked(context.tables) {
+    if is_packed || !rows::retention::is_tracked(context.tables) {
         return blob::release_copies(context, deleted, false);
     }
 
@@ -69,7 +51,7 @@ pub(super) fn add_copy(
     };
 
     let new = blob_at(copy, &row);
-    if blob::is_known(context.tables, &new) {
+    if garbage::is_known(context.tables, &new) {
         return Err(Rejection::Unknown);
     }
     guard::new_bytes_of_form(context, &new, source.key.form)?;
@@ -78,7 +60,7 @@ pub(super) fn add_copy(
     all.retain(|one| *one != source && !damaged.contains(one));
     all.extend([source, copy]);
 
-    blob::make_garbage(context.tables, copy, &new, row.state);
+    garbage::add(context.tables, copy, &new, row.state);
     for one in &all {
         set_copies(context, *one, &all);
     }
@@ -102,7 +84,7 @@ fn expire(context: &mut Context<'_>, copy: Location) {
 
     let replaced = BlobState::garbage(EXPIRED, true);
     context.tables.delete(&key::garbage(ready_at, copy));
-    blob::make_garbage(context.tables, copy, &blob_at(copy, &row), replaced);
+    garbage::add(context.tables, copy, &blob_at(copy, &row), replaced);
 }
 
 fn blob_at(copy: Location, row: &BlobRow) -> Blob {

@@ -7,7 +7,7 @@ use crate::row::role::Role;
 use crate::row::rules::UserGroup;
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
-use crate::state::{bucket, cluster_status, rows, site, user, user_rules};
+use crate::state::{cluster_status, rows, site_changes};
 use crate::tables::Reader;
 use crate::time::TimeMs;
 
@@ -24,16 +24,17 @@ pub fn of(reader: &dyn Reader, entity: &Entity) -> u64 {
     // An entity that has not changed since the upgrade has no record.
     let unrecorded = match entity {
         Entity::User(name) | Entity::UserPolicy(name) | Entity::UserGroups(name) => {
-            user::by_name(reader, name).map(|user| user_rules::of(reader, user.id).changed)
+            rows::user::by_name(reader, name)
+                .map(|user| rows::user_rules::of(reader, user.id).changed)
         }
         Entity::Group(name) => {
             rows::get(reader, &key::user_group(name)).map(|row: UserGroup| row.changed)
         }
         Entity::Role(name) => rows::get(reader, &key::role(name))
-            .map(|row: Role| user_rules::of(reader, row.user).changed),
+            .map(|row: Role| rows::user_rules::of(reader, row.user).changed),
         Entity::Key(id) => reader.get(&key::access_key(id)).map(|_| 1),
         Entity::Bucket(id) => rows::get(reader, &key::bucket(*id))
-            .map(|row| bucket_revision(&row, &bucket::extras(reader, *id))),
+            .map(|row| bucket_revision(&row, &rows::bucket::extras(reader, *id))),
         Entity::Sharing | Entity::BucketPolicy(_) => Some(1),
     };
     let Some(unrecorded) = unrecorded else { return 0 };
@@ -62,7 +63,7 @@ pub(crate) fn note(context: &mut Context<'_>, entity: Entity, event: Event) {
         return;
     }
 
-    site::touch_entity(context, &entity);
+    site_changes::touch_entity(context, &entity);
 
     let is_grant = matches!(
         entity,

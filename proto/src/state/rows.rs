@@ -1,5 +1,23 @@
-//! Typed access to rows. A row that cannot be decoded means damaged storage. The process must stop
-//! then, since guessing would make this replica differ from its peers.
+//! Typed access to rows. A row that cannot be decoded means damaged storage. The process must stop then, since guessing
+//! would make this replica differ from its peers.
+//!
+//! The submodules have the lookups and the bookkeeping that several commands share. They apply no command.
+
+pub(crate) mod access_key;
+pub mod bucket;
+pub mod link;
+pub(crate) mod mirror;
+pub mod move_source;
+pub(crate) mod pack;
+pub mod pending_write_back;
+pub(crate) mod restore;
+pub(crate) mod retention;
+pub mod role;
+pub(crate) mod site;
+pub mod switchover;
+pub mod unsent;
+pub mod user;
+pub mod user_rules;
 
 use std::ops::Bound;
 

@@ -7,8 +7,8 @@ use crate::response::Response;
 use crate::row::source_bucket::AdoptionMode;
 use crate::row::{BackendState, BucketPhase, ShardBackend, ShardBucket, Versioning};
 use crate::state::context::Context;
-use crate::state::key::Prefix;
-use crate::state::{epoch, key, link, pending_write_back, rows};
+use crate::state::key::{self, Prefix};
+use crate::state::{epoch, rows};
 use crate::tables::{Reader, scan};
 
 /// Stores a bucket's configuration, and reports whether this shard has nothing in the bucket.
@@ -35,12 +35,14 @@ pub(crate) fn configure_bucket(context: &mut Context<'_>, configure: &ConfigureB
             && row.adoption == Some(AdoptionMode::Owned);
         if is_cutover && row.versioning != Versioning::Off {
             let now = context.now;
-            pending_write_back::count(context, configure.bucket, |all| all.cutover = Some(now));
+            rows::pending_write_back::count(context, configure.bucket, |all| {
+                all.cutover = Some(now)
+            });
         }
 
         if row.phase == BucketPhase::Deleted {
             context.tables.delete(&key::shard_events(configure.bucket));
-            link::forget_bucket(context, configure.bucket);
+            rows::link::forget_bucket(context, configure.bucket);
         }
     }
     Response::Configured { empty: is_empty(context.tables, configure.bucket) }

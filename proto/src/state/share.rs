@@ -9,7 +9,7 @@ use crate::row::identity::Entity;
 use crate::row::share::{Share, ShareSettings, ShareStanding, guards_digest};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::revision::{self, Event};
-use crate::state::{bucket, cluster_status, key, rows, user, user_rules};
+use crate::state::{cluster_status, key, rows};
 use crate::tables::Reader;
 
 /// How many links one user has at most.
@@ -24,9 +24,9 @@ pub fn of(reader: &dyn Reader, user: UserId, id: Option<&str>) -> Vec<Share> {
 }
 
 pub(crate) fn put(context: &mut Context<'_>, new: &Share) -> ApplyResult {
-    user::get_enabled(context.tables, new.user)?;
+    rows::user::get_enabled(context.tables, new.user)?;
 
-    let of_bucket = bucket::extras(context.tables, new.bucket).sharing;
+    let of_bucket = rows::bucket::extras(context.tables, new.bucket).sharing;
     let settings = cluster_status::get(context.tables).sharing.combined(of_bucket);
     if settings.is_disabled {
         return Err(Rejection::SharingDisabled);
@@ -75,9 +75,11 @@ pub(crate) fn restore(context: &mut Context<'_>, user: UserId, id: &str) -> Appl
         return Err(Rejection::PreconditionFailed);
     }
 
-    let rules = user_rules::of(context.tables, user);
-    let policies_changed = rules.policies_changed(&user_rules::groups_of(context.tables, &rules));
-    let exemption = guards_digest(&bucket::extras(context.tables, row.bucket), policies_changed);
+    let rules = rows::user_rules::of(context.tables, user);
+    let policies_changed =
+        rules.policies_changed(&rows::user_rules::groups_of(context.tables, &rules));
+    let exemption =
+        guards_digest(&rows::bucket::extras(context.tables, row.bucket), policies_changed);
 
     rows::put(
         context.tables,

@@ -1,11 +1,10 @@
 //! Site replication in the control group. Sites replicate an *entry* for each shared identity or bucket, which is the
 //! entry's *subject*. `crate::site` describes the entries.
 //!
-//! Code that changes a shared subject calls [`touch`]. At the end of the command, `capture` compares
+//! Code that changes a shared subject calls `site_changes`. At the end of the command, `capture` compares
 //! each touched subject with its entry, so no change is committed without its entry. `merge` takes the
 //! entries of other sites, and `identities`, `buckets` and `members` put them into effect.
 
-mod store;
 mod export;
 mod capture;
 mod merge;
@@ -22,29 +21,21 @@ mod epochs;
 pub(crate) mod rules;
 mod members;
 pub(crate) mod mirroring;
-pub(crate) mod tokens;
 pub mod query;
 
-use crate::command::changes::BucketChange;
-use crate::id::{BucketId, UserId};
-use crate::level::MIRROR_LEVEL;
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::identity::{Entity, SsoAccount};
-use crate::row::{Bucket, User, role};
 use crate::site::change::SiteChange;
-use crate::site::entry::{FieldDigest, SiteEntry};
-use crate::site::field;
 use crate::site::membership::SiteMembership;
-use crate::site::subject::{Subject, SubjectKind};
+use crate::site::subject::SubjectKind;
 use crate::state::context::{ApplyResult, Context};
-use crate::state::{cluster_status, key, revision, rows};
+use crate::state::{revision, rows, site_changes};
 
 /// Capturing a bucket can change its rules, which touches it once more.
 const CAPTURE_ROUNDS: usize = 3;
 
 pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> ApplyResult {
-    let membership = store::membership(context.tables).ok_or(Rejection::NoSuchRemote);
+    let membership = rows::site::membership(context.tables).ok_or(Rejection::NoSuchRemote);
     match change {
         SiteChange::Begin { .. } if membership.is_ok() => return Err(Rejection::AlreadyExists),
         SiteChange::Begin { .. } if !revision::is_enabled(context.tables) => {
@@ -68,16 +59,25 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> ApplyRes
         SiteChange::Connect { remote } => members::connect(context, remote)?,
         SiteChange::Advance { phase } => {
             let row = membership?;
-            store::put_membership(context, &SiteMembership { phase: row.phase.max(*phase), ..row });
+            rows::site::put_membership(
+                context,
+                &SiteMembership { phase: row.phase.max(*phase), ..row },
+            );
         }
         SiteChange::EndFilling => {
-            store::put_membership(context, &SiteMembership { is_filling: false, ..membership? });
+            rows::site::put_membership(
+                context,
+                &SiteMembership { is_filling: false, ..membership? },
+            );
         }
         SiteChange::NoteRemoval { access_key, by } => {
             let row = membership?;
             // The site may have left and joined again meanwhile.
             if row.access_key == *access_key {
-                store::put_membership(context, &SiteMembership { removed_by: by.clone(), ..row });
+                rows::site::put_membership(
+                    context,
+                    &SiteMembership { removed_by: by.clone(), ..row },
+                );
             }
         }
         SiteChange::Publish { subjects } => context.touched.extend(subjects.iter().cloned()),
@@ -110,7 +110,7 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> ApplyRes
         }
         SiteChange::Restate { subject, fields } => {
             for name in fields {
-                restate(context, subject.clone(), name);
+                site_changes::restate(context, subject.clone(), name);
             }
         }
     }
@@ -123,136 +123,5 @@ pub(crate) fn capture_touched(context: &mut Context<'_>) {
         for subject in std::mem::take(&mut context.touched) {
             capture::capture(context, &subject);
         }
-    }
-}
-
-/// A restored site lacks later writes and revocations, so it is filled again like a new one.
-pub(crate) fn set_restored(context: &mut Context<'_>, is_restored: bool) {
-    if let Some(row) = store::membership(context.tables) {
-        let is_known = cluster_status::get(context.tables).command_level >= MIRROR_LEVEL;
-        let is_filling = row.is_filling || is_restored && is_known;
-        store::put_membership(context, &SiteMembership { is_restored, is_filling, ..row });
-    }
-}
-
-/// The backup of an older release is restored at a level that cannot record the filling.
-pub(crate) fn fill_if_restored(context: &mut Context<'_>) {
-    if store::membership(context.tables).is_some_and(|row| row.is_restored) {
-        set_restored(context, true);
-    }
-}
-
-fn touch(context: &mut Context<'_>, subject: Subject) {
-    if store::is_member(context.tables) {
-        context.touched.insert(subject);
-    }
-}
-
-pub(crate) fn touch_entity(context: &mut Context<'_>, entity: &Entity) {
-    let subject = match entity {
-        Entity::User(name) | Entity::UserPolicy(name) | Entity::UserGroups(name) => of_user(name),
-        Entity::Group(name) => SubjectKind::Group.named(name),
-        Entity::Role(name) => SubjectKind::Role.named(name),
-        Entity::Key(id) => SubjectKind::Key.named(id),
-        // The rows of a bucket report their own changes.
-        Entity::Bucket(_) | Entity::BucketPolicy(_) | Entity::Sharing => return,
-    };
-    touch(context, subject);
-}
-
-pub(crate) fn touch_user(context: &mut Context<'_>, id: UserId) {
-    if let Some(user) = rows::get::<User>(context.tables, &key::user(id)) {
-        touch(context, of_user(&user.name));
-    }
-}
-
-pub(crate) fn touch_account(context: &mut Context<'_>, account: &SsoAccount) {
-    touch(context, Subject::of_account(account));
-}
-
-pub(crate) fn touch_bucket(context: &mut Context<'_>, id: BucketId) {
-    if let Some(bucket) = rows::get::<Bucket>(context.tables, &key::bucket(id)) {
-        touch(context, SubjectKind::Bucket.named(bucket.name.as_str()));
-    }
-}
-
-pub(crate) fn touch_all_buckets(context: &mut Context<'_>) {
-    for entry in store::of_kind(context.tables, SubjectKind::Bucket) {
-        touch(context, entry.subject);
-    }
-}
-
-/// Makes a command count as a write of the field even if the value is unchanged here. It then wins over
-/// a concurrent grant, as the caller expects of a revocation that has succeeded.
-pub(crate) fn restate(context: &mut Context<'_>, subject: Subject, field: &str) {
-    let entry = store::get(context.tables, &subject).filter(SiteEntry::is_shared_here);
-    let Some(mut entry) = entry else { return };
-
-    // Without its option, the setting is local.
-    if field::OPTIONS.iter().any(|(option, setting)| *setting == field && !entry.is_set(option)) {
-        return;
-    }
-
-    // No value has this digest, so the capture finds the field changed.
-    entry.local.digests.push(FieldDigest { field: field.to_owned(), digest: [0; 16] });
-    store::put(context, entry);
-    touch(context, subject);
-}
-
-/// Restates the shared settings that a change of a bucket sets.
-pub(crate) fn restate_settings(context: &mut Context<'_>, bucket: &Subject, change: &BucketChange) {
-    let names: &[&str] = match change {
-        BucketChange::Encryption(_) | BucketChange::EncryptionRule(_) => {
-            &[field::ENCRYPTION, field::ENCRYPTION_RULE]
-        }
-        BucketChange::Lifecycle(_) | BucketChange::TieringLifecycle(_) => &[field::EXPIRATION],
-        BucketChange::Lock(_) => &[field::RETENTION],
-        BucketChange::Ownership(_) => &[field::OWNERSHIP],
-        BucketChange::Quota(_) => &[field::QUOTA],
-        BucketChange::Sharing(_) => &[field::SHARING],
-        BucketChange::Website(_) => &[field::WEBSITE],
-        BucketChange::Compression(_) => &[field::COMPRESSION],
-        // Grants are a set, and a conflict of owners excludes the bucket.
-        BucketChange::Acl(_) | BucketChange::Owner(_) => &[],
-        // An import must not win over a concurrent change by a user.
-        BucketChange::Import { .. } => &[],
-        // These stay local.
-        BucketChange::AllowStaleReads(_)
-        | BucketChange::Archive(_)
-        | BucketChange::CheckLifecycle { .. }
-        | BucketChange::Events(_)
-        | BucketChange::BlockWrites(_)
-        | BucketChange::SourceBucket { .. }
-        | BucketChange::Packing(_)
-        | BucketChange::Replication(_)
-        | BucketChange::SetFunction { .. }
-        | BucketChange::SetFunctionInput { .. }
-        | BucketChange::Subscribe { .. }
-        | BucketChange::SwitchedOff(_) => &[],
-    };
-
-    for name in names {
-        restate(context, bucket.clone(), name);
-    }
-}
-
-/// Whether a command only adds elements to a set. Any other command revokes those that it omits.
-pub(crate) fn is_addition<T: PartialEq>(former: &[T], new: &[T]) -> bool {
-    new.len() > former.len() && former.iter().all(|element| new.contains(element))
-}
-
-/// Restates a whole set, including the absence of elements that this site does not know.
-pub(crate) fn restate_empty_set(context: &mut Context<'_>, subject: Subject) {
-    let Some(entry) = store::get(context.tables, &subject) else { return };
-    let names = entry.registers.iter().map(|register| register.field.as_str());
-    for name in names.filter(|name| field::is_element(name)).chain([field::EMPTIED]) {
-        restate(context, subject.clone(), name);
-    }
-}
-
-fn of_user(name: &str) -> Subject {
-    match role::of_user(name) {
-        Some(role) => SubjectKind::Role.named(role),
-        None => SubjectKind::User.named(name),
     }
 }

@@ -9,7 +9,7 @@ use crate::row::link::Link;
 use crate::row::replication::ReplicationRule;
 use crate::row::tombstone::Removal;
 use crate::state::context::Context;
-use crate::state::{unsent, upgrade};
+use crate::state::{rows, upgrade};
 use crate::tables::Reader;
 
 /// Counts one version, but only from command level 22 on, because replicas of older releases would not count it.
@@ -32,7 +32,7 @@ pub(crate) fn count_while_disabled(
     links.dedup();
 
     for id in links {
-        unsent::with_link(context, bucket, id, |context, link| {
+        rows::unsent::with_link(context, bucket, id, |context, link| {
             if link.is_disabled && upgrade::is_complete(context.tables) {
                 count(context, link);
                 link.skipped_at = context.now;
@@ -44,7 +44,7 @@ pub(crate) fn count_while_disabled(
 /// Whether the destination serves another object if it misses this removal. Other regions keep a data
 /// version that is removed here, but a plain S3 service follows the current version.
 pub(crate) fn is_visible_there(reader: &dyn Reader, remote: &str, removal: Removal) -> bool {
-    removal.is_of_marker() || removal == Removal::Erased && unsent::is_foreign(reader, remote)
+    removal.is_of_marker() || removal == Removal::Erased && rows::unsent::is_foreign(reader, remote)
 }
 
 /// Whether replication of existing versions selects this version, but skips it because it is archived.

@@ -3,17 +3,14 @@
 //! rows.
 
 use crate::command::NewBucket;
-use crate::command::changes::BucketChange;
 use crate::id::{BucketId, UserId};
-use crate::level::FENCED_CUTOVER_LEVEL;
 use crate::name::BucketName;
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::Bucket;
 use crate::row::rules::{BucketRules, ObjectOwnership};
 use crate::row::source_bucket::{AdoptionMode, SourceBucket};
 use crate::state::context::{ApplyResult, Context};
-use crate::state::{bucket, cluster_status};
+use crate::state::{bucket, rows};
 
 /// Creates an adopted bucket. ACLs are disabled, since those of its objects name accounts of the source's provider.
 pub(crate) fn adopt(
@@ -37,64 +34,11 @@ pub(crate) fn adopt(
 
 /// Deletes an adopted bucket. The shards have no rows for it, so the deletion always succeeds.
 pub(crate) fn forget(context: &mut Context<'_>, id: BucketId) -> ApplyResult {
-    let row = bucket::open_bucket(context, id)?;
+    let row = rows::bucket::get_open(context, id)?;
     if row.rules.adoption.ok_or(Rejection::NotAdopted)?.has_rows() {
         return Err(Rejection::Owned);
     }
     Ok(bucket::begin_deletion(context, row))
-}
-
-/// Rejects a feature that adopted buckets do not support.
-pub(crate) fn refuse_adopted(row: &Bucket) -> Result<(), Rejection> {
-    row.rules.adoption.map_or(Ok(()), |_| Err(Rejection::Adopted))
-}
-
-pub(crate) fn check_change(
-    context: &Context<'_>,
-    row: &Bucket,
-    change: &BucketChange,
-) -> Result<(), Rejection> {
-    // Older releases refuse these settings, and all replicas must decide alike.
-    let takes_own_settings = || {
-        !row.rules.is_forwarded()
-            && cluster_status::get(context.tables).command_level >= FENCED_CUTOVER_LEVEL
-    };
-
-    match change {
-        BucketChange::Events(_) | BucketChange::Compression(_) if takes_own_settings() => Ok(()),
-        BucketChange::SourceBucket { mode, .. } => match row.rules.adoption {
-            None => Err(Rejection::NotAdopted),
-            Some(former) if former == *mode => Ok(()),
-            Some(_) if mode.has_rows() => Err(Rejection::StaleConfig),
-            Some(former) if former.has_rows() => Err(Rejection::Owned),
-            Some(_) => Ok(()),
-        },
-        BucketChange::Acl(_)
-        | BucketChange::Import { .. }
-        | BucketChange::Owner(_)
-        | BucketChange::Sharing(_)
-        | BucketChange::Website(_)
-        | BucketChange::SwitchedOff(_) => Ok(()),
-        BucketChange::Archive(_) if !row.rules.is_forwarded() => Ok(()),
-        BucketChange::Encryption(_)
-        | BucketChange::EncryptionRule(_)
-        | BucketChange::Compression(_)
-        | BucketChange::Packing(_)
-        | BucketChange::SetFunction { .. }
-        | BucketChange::SetFunctionInput { .. }
-        | BucketChange::Ownership(_)
-        | BucketChange::Lock(_)
-        | BucketChange::Lifecycle(_)
-        | BucketChange::TieringLifecycle(_)
-        | BucketChange::CheckLifecycle { .. }
-        | BucketChange::Quota(_)
-        | BucketChange::Events(_)
-        | BucketChange::Subscribe { .. }
-        | BucketChange::Archive(_)
-        | BucketChange::Replication(_)
-        | BucketChange::AllowStaleReads(_)
-        | BucketChange::BlockWrites(_) => refuse_adopted(row),
-    }
 }
 
 #[cfg(test)]
@@ -103,9 +47,9 @@ mod tests {
 
     use super::*;
     use crate::command::Operation;
-    use crate::row::Versioning;
+    use crate::command::changes::BucketChange;
+    use crate::row::{Bucket, Versioning};
     use crate::state::tests::control::Control;
-    use crate::state::user;
 
     /// Runs a command on a bucket, and settles it.
     fn settled(control: &mut Control, operation: Operation) -> Option<BucketId> {
@@ -123,7 +67,7 @@ mod tests {
     fn a_bucket_is_adopted_from_its_start_or_never() {
         let mut control = Control::new();
         control.run(Operation::CreateUser { name: "ann".into() });
-        let owner = user::by_name(&control.tables, "ann").unwrap().id;
+        let owner = rows::user::by_name(&control.tables, "ann").unwrap().id;
         let [name, own] = ["photos", "own"].map(|name| BucketName::parse(name).unwrap());
         let (source_bucket, mode) = (SourceBucket::default(), AdoptionMode::Shared);
         let adopt =
@@ -152,7 +96,11 @@ mod tests {
             assert_eq!(control.run(operation), Response::Rejected(rejection));
         }
         settled(&mut control, Operation::ForgetSource { bucket }).unwrap();
-        assert_eq!(bucket::extras(&control.tables, bucket).source_bucket, None, "its key is gone");
+        assert_eq!(
+            rows::bucket::extras(&control.tables, bucket).source_bucket,
+            None,
+            "its key is gone"
+        );
         assert_ne!(settled(&mut control, adopt).unwrap(), bucket);
     }
 }

@@ -2,7 +2,6 @@
 //! its account cannot get a new user by signing in.
 
 use crate::id::UserId;
-use crate::policy::NO_PERMISSIONS;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::User;
@@ -11,7 +10,7 @@ use crate::row::rules::UserRules;
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::{access_key, role, rows, site, user, user_rules};
+use crate::state::{access_key, rows, session, site_changes, user_rules};
 use crate::tables::Reader;
 
 pub fn page(reader: &dyn Reader, after: Option<&SsoAccount>, limit: usize) -> Vec<SsoBinding> {
@@ -27,36 +26,13 @@ pub fn page(reader: &dyn Reader, after: Option<&SsoAccount>, limit: usize) -> Ve
     bindings.take(limit).collect()
 }
 
-/// Finds or creates the user of an account. An account is never bound to an existing user by name, because people
-/// choose their own names at the provider.
-pub(crate) fn enrol(
-    context: &mut Context<'_>,
-    (issuer, subject): (&str, &str),
-    name: &str,
-) -> ApplyResult {
-    let row_key = key::account(issuer, subject);
-    if let Some(known) = rows::get::<User>(context.tables, &row_key) {
-        user::get(context.tables, known.id).map_err(|_| Rejection::UserDeleted)?;
-        return user::get_enabled(context.tables, known.id).map(Response::User);
-    }
-
-    let created = user::create(context, name)?;
-    if let Response::User(row) = &created {
-        let policy = NO_PERMISSIONS.to_owned();
-        let changed = context.position_number();
-        user_rules::put(context, row.id, |former| UserRules { policy, changed, ..former })?;
-        bind(context, &SsoAccount { issuer: issuer.to_owned(), subject: subject.to_owned() }, row);
-    }
-    Ok(created)
-}
-
 /// Replaces the account of a user. Its sessions end, because each has recorded the former account.
 pub(crate) fn link(
     context: &mut Context<'_>,
     id: UserId,
     account: Option<&SsoAccount>,
 ) -> ApplyResult {
-    let user = user::get(context.tables, id)?;
+    let user = rows::user::get(context.tables, id)?;
     match account.and_then(|account| holder(context.tables, account)) {
         Some(holder) if holder == id => return Ok(Response::Done),
         Some(_) => return Err(Rejection::AccountLinked),
@@ -67,7 +43,7 @@ pub(crate) fn link(
     let former = bindings.iter().find(|binding| binding.user == id);
     if let Some(former) = former {
         context.tables.delete(&key_of(&former.account));
-        role::forget_account(context, &former.account);
+        session::forget_account(context, &former.account);
         copy_to_rules(context, id, None);
     }
     if let Some(account) = account {
@@ -75,8 +51,8 @@ pub(crate) fn link(
     }
 
     if former.is_some() || account.is_some() {
-        role::revoke_sessions(context, id)?;
-        for row in access_key::of_user(context.tables, id) {
+        session::revoke_all(context, id)?;
+        for row in rows::access_key::of_user(context.tables, id) {
             access_key::revoke_sessions(context, &row.access_key);
         }
     }
@@ -87,8 +63,8 @@ pub(crate) fn link(
 
 pub(crate) fn bind(context: &mut Context<'_>, account: &SsoAccount, user: &User) {
     if context.tables.get(&key_of(account)).is_some() {
-        role::forget_account(context, account);
-        site::touch_account(context, account);
+        session::forget_account(context, account);
+        site_changes::touch_account(context, account);
     }
     rows::put(context.tables, key_of(account), user);
     copy_to_rules(context, user.id, Some(account));

@@ -12,20 +12,12 @@ use crate::row::switchover::{
 use crate::row::{Bucket, BucketPhase};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
-use crate::state::{bucket, rows, site};
+use crate::state::{bucket, rows, site_changes};
 use crate::tables::Reader;
 use crate::time::TimeMs;
 
 /// The result of a bucket's switchover is kept at least this long.
 const RESULT_KEPT_MS: u64 = 24 * 60 * 60 * 1000;
-
-pub fn all(reader: &dyn Reader) -> Vec<Switchover> {
-    rows::all(reader, &key::all(Prefix::Switchover))
-}
-
-fn find(reader: &dyn Reader, bucket: Option<BucketId>) -> Option<Switchover> {
-    rows::get(reader, &key::switchover(bucket))
-}
 
 pub(crate) fn change(
     context: &mut Context<'_>,
@@ -37,12 +29,13 @@ pub(crate) fn change(
         return begin(context, bucket, id, plan);
     }
 
-    let mut row =
-        find(context.tables, bucket).filter(|row| row.id == id).ok_or(Rejection::Superseded)?;
+    let mut row = rows::switchover::find(context.tables, bucket)
+        .filter(|row| row.id == id)
+        .ok_or(Rejection::Superseded)?;
     let was_blocked_until = row.blocked_until();
     match (change, row.phase) {
         (SwitchoverChange::BlockWrites, SwitchoverPhase::CatchingUp) => {
-            enter(context, &mut row, SwitchoverPhase::Confirming);
+            rows::switchover::enter(context, &mut row, SwitchoverPhase::Confirming);
         }
         (SwitchoverChange::NoteProgress { progress }, SwitchoverPhase::Confirming) => {
             row.progress.clone_from(progress);
@@ -56,13 +49,13 @@ pub(crate) fn change(
             let hold = (row.plan.hold_ms > 0).then(|| context.now.plus_ms(row.plan.hold_ms));
             row.held_until = row.held_until.max(hold);
             row.progress.clone_from(progress);
-            enter(context, &mut row, SwitchoverPhase::Succeeded);
+            rows::switchover::enter(context, &mut row, SwitchoverPhase::Succeeded);
         }
         (SwitchoverChange::Fail { failure }, _) if row.is_running() => {
             row.failure.clone_from(failure);
-            enter(context, &mut row, SwitchoverPhase::Failed);
+            rows::switchover::enter(context, &mut row, SwitchoverPhase::Failed);
         }
-        (SwitchoverChange::Cancel, _) => cancel(context, &mut row),
+        (SwitchoverChange::Cancel, _) => rows::switchover::cancel(context, &mut row),
         _ => return Err(Rejection::Superseded),
     }
 
@@ -81,7 +74,7 @@ fn begin(
 ) -> ApplyResult {
     context.tables.get(&key::remote(&plan.to)).ok_or(Rejection::NoSuchRemote)?;
 
-    let former = find(context.tables, bucket);
+    let former = rows::switchover::find(context.tables, bucket);
     if former.as_ref().is_some_and(Switchover::is_running) {
         return Err(Rejection::AlreadyExists);
     }
@@ -109,20 +102,8 @@ fn begin(
     Ok(Response::Done)
 }
 
-fn enter(context: &Context<'_>, row: &mut Switchover, phase: SwitchoverPhase) {
-    row.phase = phase;
-    row.phase_began = context.now;
-}
-
-fn cancel(context: &Context<'_>, row: &mut Switchover) {
-    row.held_until = None;
-    if row.is_running() {
-        enter(context, row, SwitchoverPhase::Cancelled);
-    }
-}
-
 fn forget_old_results(context: &mut Context<'_>) {
-    for row in all(context.tables) {
+    for row in rows::switchover::all(context.tables) {
         let is_old = context.now.since_ms(row.phase_began) > RESULT_KEPT_MS;
         if row.bucket.is_some() && !row.is_running() && is_old {
             context.tables.delete(&key::switchover(row.bucket));
@@ -142,7 +123,7 @@ fn update_block(context: &mut Context<'_>, switchover: &Switchover) {
                 follow_site_block(context, row, false);
             }
         }
-        return site::touch_all_buckets(context);
+        return site_changes::touch_all_buckets(context);
     };
 
     if let Some(mut row) = existing_bucket(context.tables, id) {
@@ -151,26 +132,12 @@ fn update_block(context: &mut Context<'_>, switchover: &Switchover) {
     }
 }
 
-/// The caller sets or ends the write block of a bucket or site itself.
-pub(crate) fn note_replaced_block(context: &mut Context<'_>, bucket: Option<BucketId>) {
-    if let Some(mut row) = find(context.tables, bucket) {
-        cancel(context, &mut row);
-        rows::put(context.tables, key::switchover(bucket), &row);
-    }
-}
-
-/// The block of a completed switchover outlasts the site's membership, because its clients are elsewhere.
-pub(crate) fn note_left_sites(context: &mut Context<'_>) {
-    if find(context.tables, None).is_some_and(|row| row.is_running()) {
-        note_replaced_block(context, None);
-    }
-}
-
 /// Gives a bucket the write block of its site. It follows every change of a bucket, so it also covers
 /// the buckets that are created during the block.
 pub(crate) fn follow_site_block(context: &mut Context<'_>, mut row: Bucket, is_shared: bool) {
     let is_active = |until: &TimeMs| *until > context.now;
-    let of_site = find(context.tables, None).and_then(|switchover| switchover.blocked_until());
+    let of_site = rows::switchover::find(context.tables, None)
+        .and_then(|switchover| switchover.blocked_until());
     let wanted = of_site.filter(is_active).filter(|_| is_shared);
 
     if row.phase == BucketPhase::Open && row.rules.site_blocked_until.filter(is_active) != wanted {

@@ -7,7 +7,7 @@ use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
 use crate::row::tombstone::{RETENTION_MS, Removal, RemovedElsewhere, Tombstone};
 use crate::state::key::{self, Prefix};
-use crate::state::{link, rows, unsent, version};
+use crate::state::{rows, version};
 use crate::tables::{Reader, Tables, prefix_end, scan};
 use crate::time::TimeMs;
 
@@ -44,7 +44,7 @@ pub(crate) fn delete(tables: &mut dyn Tables, bucket: BucketId, key: &ObjectKey,
 pub(crate) fn postpone_expiry(tables: &mut dyn Tables, row_key: &[u8], now: TimeMs) -> bool {
     let Some(bucket) = key::bucket_of_tombstone(row_key) else { return false };
     let Some(row) = rows::get::<Tombstone>(tables, row_key) else { return false };
-    let is_undelivered = unsent::waits(tables, bucket, &row.key, row.version)
+    let is_undelivered = rows::unsent::waits(tables, bucket, &row.key, row.version)
         || (row.removal != Removal::Expired || row.mirrored.is_some())
             && awaits_pass(tables, bucket);
 
@@ -72,7 +72,7 @@ fn protects_current_version(reader: &dyn Reader, bucket: BucketId, row: &Tombsto
 
 /// Whether replication to some destination may have skipped a removal, which only a scan of all tombstones can deliver.
 fn awaits_pass(reader: &dyn Reader, bucket: BucketId) -> bool {
-    let links = link::of_bucket(reader, Some(bucket));
+    let links = rows::link::of_bucket(reader, Some(bucket));
     links.iter().any(|link| !link.is_removed && (link.skipped > 0 || link.is_passing()))
 }
 

@@ -3,20 +3,19 @@
 //! most one row for each link, and only the row of its removal outlives it.
 
 use std::collections::BTreeSet;
-use std::ops::Bound;
 
-use crate::id::{BucketId, LinkId, VersionId};
+use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::guards::Encryption;
 use crate::object::replication_status::ReplicationStatus;
 use crate::object::{Version, VersionEntry};
-use crate::row::link::{Contact, Lane, Link, Unsent, UnsentPlace, UnsentPlaces};
+use crate::row::link::{Lane, Link, Unsent};
 use crate::row::replication::{ReplicationRule, ShardReplication};
 use crate::row::tombstone::Revival;
+use crate::state::cause::Cause;
 use crate::state::context::Context;
-use crate::state::events::Cause;
 use crate::state::{deletion_guard, key, rows, skipped, tombstone, upgrade, version};
-use crate::tables::{Reader, Tables, prefix_end};
+use crate::tables::Reader;
 
 /// A version that is queued.
 #[derive(Clone, Copy)]
@@ -83,15 +82,10 @@ pub(crate) fn queue_arrived(
 
     let rules = rules(context.tables, bucket);
     for rule in deciding(&rules, |rule| rule.selects(key, entry.tags())) {
-        if is_foreign(context.tables, &rule.remote) {
+        if rows::unsent::is_foreign(context.tables, &rule.remote) {
             queue_newest(context, bucket, key, entry, rule);
         }
     }
-}
-
-/// Whether a remote is known to be a plain S3 service. Nothing is sent before the first contact tells that.
-pub(crate) fn is_foreign(reader: &dyn Reader, remote: &str) -> bool {
-    rows::get::<Contact>(reader, &key::contact(remote)).is_some_and(|contact| contact.is_foreign)
 }
 
 /// Returns whether the rule sends the version, which must not have its row yet.
@@ -107,7 +101,7 @@ fn queue_newest(
         return false;
     }
 
-    let queued = with_link(context, bucket, rule.link(), |context, link| {
+    let queued = rows::unsent::with_link(context, bucket, rule.link(), |context, link| {
         let lane = if is_marker {
             deletion_guard::admit(context, link, key)
         } else {
@@ -144,24 +138,10 @@ pub(crate) fn queue_changed(
         if rule.excludes(entry) {
             continue;
         }
-        with_link(context, bucket, rule.link(), |context, link| {
+        rows::unsent::with_link(context, bucket, rule.link(), |context, link| {
             queue(context, link, Wanted { key, entry, rule, lane: Lane::New, is_whole: false });
         });
     }
-}
-
-/// Changes a link, if there is one.
-pub(crate) fn with_link<T>(
-    context: &mut Context<'_>,
-    bucket: BucketId,
-    id: LinkId,
-    change: impl FnOnce(&mut Context<'_>, &mut Link) -> T,
-) -> Option<T> {
-    let row_key = key::link(bucket, id);
-    let mut link: Link = rows::get(context.tables, &row_key)?;
-    let outcome = change(context, &mut link);
-    rows::put(context.tables, row_key, &link);
-    Some(outcome)
 }
 
 /// Adds a row, or revises the one that the version has.
@@ -172,24 +152,26 @@ pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'
     // A version that has won over its deletion must return to the other sites without an operator.
     let restores = rule.restores_archives || rule.is_of_site() && entry.mirror().revivals > 0;
 
-    let places = places(context.tables, link.bucket, key, entry.id());
+    let places = rows::unsent::places(context.tables, link.bucket, key, entry.id());
     if let Some(place) = places.into_iter().find(|place| place.link == link.id) {
-        let Some(row) = take(context.tables, link, place.lane, place.number) else { return };
+        let Some(row) = rows::unsent::take(context.tables, link, place.lane, place.number) else {
+            return;
+        };
         let (is_whole, revision) = (row.is_whole || is_whole, row.revision.saturating_add(1));
         let reports_absence = reports_absence || row.reports_absence;
         let row = Unsent { is_whole, revision, reports_absence, restores, ..row };
         // The recovery point does not wait for rows in the lane `Existing`, but has to wait for this change.
         if (place.lane, lane) != (Lane::Existing, Lane::New) {
-            return insert(context.tables, link, place.lane, &row);
+            return rows::unsent::insert(context.tables, link, place.lane, &row);
         }
-        let row = Unsent { number: next_number(link), queued_at: context.now, ..row };
+        let row = Unsent { number: rows::unsent::next_number(link), queued_at: context.now, ..row };
         if let Some(pass) = &mut link.pass {
             pass.awaited = link.next;
         }
-        return insert(context.tables, link, lane, &row);
+        return rows::unsent::insert(context.tables, link, lane, &row);
     }
     let row = Unsent {
-        number: next_number(link),
+        number: rows::unsent::next_number(link),
         key: key.clone(),
         version: entry.id(),
         null: entry.null(),
@@ -212,90 +194,7 @@ pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'
             Vec::new()
         },
     };
-    insert(context.tables, link, lane, &row);
-}
-
-pub(super) fn next_number(link: &mut Link) -> u64 {
-    link.next = link.next.saturating_add(1);
-    link.next.saturating_sub(1)
-}
-
-/// The bytes that a row sends.
-pub(crate) fn bytes_of(row: &Unsent) -> u64 {
-    if row.is_whole { row.size_bytes } else { 0 }
-}
-
-pub(crate) fn insert(tables: &mut dyn Tables, link: &mut Link, lane: Lane, row: &Unsent) {
-    let place = UnsentPlace { link: link.id, lane, number: row.number };
-    rows::put(tables, key::unsent(link.bucket, place), row);
-    let mut places = places(tables, link.bucket, &row.key, row.version);
-    places.push(place);
-    rows::put(
-        tables,
-        key::unsent_places(link.bucket, &row.key, row.version),
-        &UnsentPlaces(places),
-    );
-    let backlog = link.backlog_mut(lane);
-    backlog.first = if backlog.count == 0 { row.number } else { backlog.first.min(row.number) };
-    backlog.count = backlog.count.saturating_add(1);
-    backlog.size_bytes = backlog.size_bytes.saturating_add(bytes_of(row));
-}
-
-/// Removes a row, and returns it.
-pub(crate) fn take(
-    tables: &mut dyn Tables,
-    link: &mut Link,
-    lane: Lane,
-    number: u64,
-) -> Option<Unsent> {
-    let place = UnsentPlace { link: link.id, lane, number };
-    let row_key = key::unsent(link.bucket, place);
-    let row: Unsent = rows::get(tables, &row_key)?;
-    tables.delete(&row_key);
-    let mut places = places(tables, link.bucket, &row.key, row.version);
-    places.retain(|other| *other != place);
-    let places_key = key::unsent_places(link.bucket, &row.key, row.version);
-    match places.is_empty() {
-        true => tables.delete(&places_key),
-        false => rows::put(tables, places_key, &UnsentPlaces(places)),
-    }
-    let (bucket, id, backlog) = (link.bucket, link.id, link.backlog_mut(lane));
-    backlog.count = backlog.count.saturating_sub(1);
-    backlog.size_bytes = backlog.size_bytes.saturating_sub(bytes_of(&row));
-    if backlog.count > 0 && backlog.first == number {
-        backlog.first =
-            page(tables, (bucket, id), lane, number, 1).first().map_or(number, |next| next.number);
-    }
-    Some(row)
-}
-
-/// Removes the rows of a version that is gone.
-pub(crate) fn forget(
-    context: &mut Context<'_>,
-    bucket: BucketId,
-    key: &ObjectKey,
-    version: VersionId,
-) {
-    for place in places(context.tables, bucket, key, version) {
-        with_link(context, bucket, place.link, |context, link| {
-            take(context.tables, link, place.lane, place.number)
-        });
-    }
-}
-
-pub fn places(
-    reader: &dyn Reader,
-    bucket: BucketId,
-    key: &ObjectKey,
-    version: VersionId,
-) -> Vec<UnsentPlace> {
-    let row: Option<UnsentPlaces> = rows::get(reader, &key::unsent_places(bucket, key, version));
-    row.unwrap_or_default().0
-}
-
-/// Whether a version is queued for some region. Lifecycle rules and tiering plans skip it until it is delivered.
-pub fn waits(reader: &dyn Reader, bucket: BucketId, key: &ObjectKey, version: VersionId) -> bool {
-    reader.get(&key::unsent_places(bucket, key, version)).is_some()
+    rows::unsent::insert(context.tables, link, lane, &row);
 }
 
 /// Whether lifecycle rules must leave a version alone. An SSE-C object that has failed only for plain S3
@@ -306,14 +205,15 @@ pub(crate) fn delays_lifecycle(
     key: &ObjectKey,
     id: VersionId,
 ) -> bool {
-    let places = places(reader, bucket, key, id);
+    let places = rows::unsent::places(reader, bucket, key, id);
     if places.is_empty() {
         return false;
     }
 
     let has_failed = places.iter().all(|place| {
         let link: Option<Link> = rows::get(reader, &key::link(bucket, place.link));
-        place.lane == Lane::Failed && link.is_some_and(|link| is_foreign(reader, &link.remote))
+        place.lane == Lane::Failed
+            && link.is_some_and(|link| rows::unsent::is_foreign(reader, &link.remote))
     });
     let encryption = version::by_id(reader, bucket, key, id)
         .and_then(|version| version.attributes.guards.encryption);
@@ -331,36 +231,10 @@ pub fn with_status(
     if entry.replication() != ReplicationStatus::Completed {
         return entry;
     }
-    let places = places(reader, bucket, key, entry.id());
+    let places = rows::unsent::places(reader, bucket, key, entry.id());
     match places.iter().any(|place| place.lane == Lane::Failed) {
         true => entry.with_replication(ReplicationStatus::Failed),
         false if places.is_empty() => entry,
         false => entry.with_replication(ReplicationStatus::Pending),
     }
-}
-
-/// Rows of a lane, from a number on.
-pub fn page(
-    reader: &dyn Reader,
-    (bucket, link): (BucketId, LinkId),
-    lane: Lane,
-    from: u64,
-    limit: usize,
-) -> Vec<Unsent> {
-    let from = key::unsent(bucket, UnsentPlace { link, lane, number: from });
-    let end = prefix_end(&key::lane(bucket, link, lane)).unwrap_or_default();
-    let found = reader.range(Bound::Included(&from), Bound::Excluded(&end)).take(limit);
-    found.map(|(row_key, value)| rows::decode(&row_key, &value)).collect()
-}
-
-/// The row with the highest number in a lane.
-pub(crate) fn last(reader: &dyn Reader, link: &Link, lane: Lane) -> Option<Unsent> {
-    if link.backlog(lane).count == 0 {
-        return None;
-    }
-
-    let first = key::lane(link.bucket, link.id, lane);
-    let end = prefix_end(&first)?;
-    let last = reader.range_reverse(Bound::Included(&first), Bound::Excluded(&end)).next();
-    last.map(|(row_key, value)| rows::decode(&row_key, &value))
 }

@@ -13,7 +13,9 @@ use crate::response::{CompletedUpload, Response};
 use crate::row::{BlobOwner, ShardBucket, Upload, UploadPart, Versioning};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::guard::{self, Intent};
-use crate::state::{blob, key, lock, object, order, quota, retention, rows, version};
+use crate::state::{
+    blob, garbage, install, key, order, quota, retention, rows, upload_parts, version,
+};
 use crate::tables::Reader;
 
 /// Every part but the last has at least this size
@@ -51,7 +53,7 @@ pub(crate) fn put_part(context: &mut Context<'_>, put: &PutPart) -> ApplyResult 
         return Err(Rejection::Malformed);
     }
     find(context.tables, &put.target, put.upload)
-        .inspect_err(|_| blob::discard_new(context, &put.blob))?;
+        .inspect_err(|_| garbage::discard_new(context, &put.blob))?;
     // Parts count towards the quota only once their upload is complete. A part that alone exceeds the quota is
     // rejected now, so that the client does not send the rest in vain.
     let head = version::head(context.tables, put.target.bucket, &put.target.key);
@@ -90,11 +92,6 @@ pub(crate) fn find(
 ) -> Result<Upload, Rejection> {
     let row_key = key::upload(target.bucket, &target.key, upload);
     rows::get(reader, &row_key).ok_or(Rejection::NoSuchUpload)
-}
-
-/// The parts of an open upload, in order.
-pub fn parts(reader: &dyn Reader, upload: UploadId) -> Vec<UploadPart> {
-    rows::all(reader, &key::parts_of(upload))
 }
 
 /// Turns the listed parts into the current version. A repeat gets the same answer.
@@ -136,7 +133,7 @@ fn prepare(
     }
     let head = version::head(context.tables, *bucket, key);
     guard::condition(&complete.condition, head.as_ref())?;
-    lock::check_overwrite(context, &complete.target, row.versioning, head.as_ref())?;
+    guard::check_overwrite(context, &complete.target, row.versioning, head.as_ref())?;
     quota::check(context, &complete.target, row, head.as_ref(), size_bytes)?;
     Ok((upload, listed))
 }
@@ -179,7 +176,7 @@ fn finish(
 ) -> Response {
     let etag = etag_of(&listed);
     let kept: Vec<u16> = listed.iter().map(|part| part.number).collect();
-    remove(context, &complete.target, complete.upload, &kept);
+    upload_parts::remove_upload(context, &complete.target, complete.upload, &kept);
     let size_bytes = size_of(&listed);
     let (target, id) = (&complete.target, order::next_id(context, &bucket, &complete.target));
     let owner = BlobOwner::Version { bucket: target.bucket, key: target.key.clone(), version: id };
@@ -207,7 +204,7 @@ fn finish(
         body,
         replication: ReplicationState { manifest, ..ReplicationState::default() },
     };
-    object::install(context, target, &bucket, new)
+    install::newest(context, target, &bucket, new)
 }
 
 pub(crate) fn spared_by(parts: &[Part]) -> u64 {
@@ -249,31 +246,21 @@ pub(crate) fn take_parts(
     size_bytes: u64,
 ) -> Result<(Upload, Vec<Part>), Rejection> {
     let upload = find(context.tables, target, id).map_err(|_| Rejection::Superseded)?;
-    let parts: Vec<Part> = parts(context.tables, id).into_iter().map(|row| row.part).collect();
+    let parts: Vec<Part> =
+        upload_parts::list(context.tables, id).into_iter().map(|row| row.part).collect();
     if parts.len() != usize::from(count) || size_of(&parts) != size_bytes {
         return Err(Rejection::Superseded);
     }
     let kept: Vec<u16> = parts.iter().map(|part| part.number).collect();
-    remove(context, target, id, &kept);
+    upload_parts::remove_upload(context, target, id, &kept);
     Ok((upload, parts))
-}
-
-/// Deletes the rows of an upload. Parts that are not in `kept` (sorted) become garbage.
-pub(crate) fn remove(context: &mut Context<'_>, target: &Target, upload: UploadId, kept: &[u16]) {
-    for row in parts(context.tables, upload) {
-        if kept.binary_search(&row.part.number).is_err() {
-            retention::release_part(context, &row.part.blob);
-        }
-        context.tables.delete(&key::part(upload, row.part.number));
-    }
-    context.tables.delete(&key::upload(target.bucket, &target.key, upload));
 }
 
 /// Aborts an upload: all its parts become garbage.
 pub(crate) fn abort(context: &mut Context<'_>, target: &Target, upload: UploadId) -> ApplyResult {
     guard::bucket(context, target, Intent::Remove)?;
     find(context.tables, target, upload)?;
-    remove(context, target, upload, &[]);
+    upload_parts::remove_upload(context, target, upload, &[]);
     Ok(Response::Done)
 }
 

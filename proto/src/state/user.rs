@@ -2,48 +2,18 @@
 //! of the keys, links, objects or ACL grants of a deleted one.
 
 use crate::id::UserId;
+use crate::policy::NO_PERMISSIONS;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::User;
 use crate::row::identity::{Entity, SsoAccount};
 use crate::row::rules::UserRules;
 use crate::state::context::{ApplyResult, Context};
-use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::{access_key, bucket, member, role, rows, share, site, sso, user_rules};
-use crate::tables::Reader;
-
-/// The user that has this name.
-pub fn by_name(reader: &(impl Reader + ?Sized), name: &str) -> Option<User> {
-    let id = reader.get(&key::user_by_name(name))?;
-    let id: [u8; 8] = id.as_ref().try_into().ok()?;
-    rows::get(reader, &key::user(UserId(u64::from_be_bytes(id))))
-}
-
-/// A user, even if it was deleted. It then has a name that no other user can have.
-pub fn for_display(reader: &dyn Reader, id: UserId) -> Option<User> {
-    rows::get(reader, &key::user(id)).or_else(|| {
-        let deleted: User = rows::get(reader, &key::deleted_user(id))?;
-        Some(User { name: format!("{} (deleted)", deleted.name), ..deleted })
-    })
-}
-
-pub fn last_deleted(reader: &dyn Reader, name: &str) -> Option<User> {
-    let deleted: Vec<User> = rows::all(reader, &key::all(Prefix::DeletedUser));
-    deleted.into_iter().rfind(|user| user.name == name)
-}
-
-pub(crate) fn get(reader: &dyn Reader, id: UserId) -> Result<User, Rejection> {
-    rows::get(reader, &key::user(id)).ok_or(Rejection::NoSuchUser)
-}
-
-pub(crate) fn get_enabled(reader: &dyn Reader, id: UserId) -> Result<User, Rejection> {
-    let user = get(reader, id)?;
-    if user_rules::of(reader, id).is_disabled {
-        return Err(Rejection::UserDisabled);
-    }
-    Ok(user)
-}
+use crate::state::{
+    access_key, key, member, rows, session, share, site_changes, site_tokens, sso, user_rules,
+};
+use crate::tables::{Reader, scan};
 
 /// Adds a user for its first key or sign-in. That never brings a deleted name back.
 pub(crate) fn create(context: &mut Context<'_>, name: &str) -> ApplyResult {
@@ -84,16 +54,16 @@ pub(crate) fn add(context: &mut Context<'_>, name: &str) -> User {
 }
 
 pub(crate) fn set_status(context: &mut Context<'_>, id: UserId, is_disabled: bool) -> ApplyResult {
-    let user = get(context.tables, id)?;
+    let user = rows::user::get(context.tables, id)?;
     let changed = context.position_number();
     user_rules::put(context, id, |former| UserRules { is_disabled, changed, ..former })?;
 
     if is_disabled {
-        role::revoke_sessions(context, id)?;
+        session::revoke_all(context, id)?;
         share::delete_all(context, id);
         member::withdraw_tokens_of(context, id);
-        site::tokens::revoke_those_of(context, &user.name);
-        for row in access_key::of_user(context.tables, id) {
+        site_tokens::revoke_those_of(context, &user.name);
+        for row in rows::access_key::of_user(context.tables, id) {
             access_key::revoke_sessions(context, &row.access_key);
         }
     }
@@ -103,21 +73,24 @@ pub(crate) fn set_status(context: &mut Context<'_>, id: UserId, is_disabled: boo
 }
 
 pub(crate) fn delete(context: &mut Context<'_>, id: UserId) -> ApplyResult {
-    let user = get(context.tables, id)?;
-    if !bucket::of_owner(context.tables, id).is_empty() {
+    let user = rows::user::get(context.tables, id)?;
+    if !rows::bucket::of_owner(context.tables, id).is_empty() {
         return Err(Rejection::UserOwnsBuckets);
     }
 
-    for row in access_key::of_user(context.tables, id) {
+    for row in rows::access_key::of_user(context.tables, id) {
         access_key::delete(context, &row.access_key)?;
     }
     share::delete_all(context, id);
-    site::tokens::revoke_those_of(context, &user.name);
-    role::forget_user(context, &user);
+    site_tokens::revoke_those_of(context, &user.name);
+    remove_from_roles(context, &user);
 
-    let UserRules { sso_issuer, sso_subject, .. } = user_rules::of(context.tables, id);
+    let UserRules { sso_issuer, sso_subject, .. } = rows::user_rules::of(context.tables, id);
     if !sso_subject.is_empty() {
-        site::touch_account(context, &SsoAccount { issuer: sso_issuer, subject: sso_subject });
+        site_changes::touch_account(
+            context,
+            &SsoAccount { issuer: sso_issuer, subject: sso_subject },
+        );
     }
 
     // Without a row of rules, a credential that still has this ID would count as unrestricted.
@@ -143,8 +116,52 @@ fn check_name(reader: &dyn Reader, name: &str) -> Result<(), Rejection> {
     if name.is_empty() {
         return Err(Rejection::Malformed);
     }
-    if by_name(reader, name).is_some() {
+    if rows::user::by_name(reader, name).is_some() {
         return Err(Rejection::AlreadyExists);
     }
     Ok(())
+}
+
+/// Removes the sessions of a user that is being deleted, and the trust of roles in its name.
+pub(crate) fn remove_from_roles(context: &mut Context<'_>, user: &User) {
+    let index: Vec<_> = scan(context.tables, &key::sessions_of(user.id)).collect();
+    for (row_key, id) in index {
+        context.tables.delete(&key::session(&String::from_utf8_lossy(&id)));
+        context.tables.delete(&row_key);
+    }
+
+    for mut role in rows::role::named(context.tables, None) {
+        if role.trusted_users.contains(&user.name) {
+            role.trusted_users.retain(|name| *name != user.name);
+            rows::put(context.tables, key::role(&role.name), &role);
+            revision::note(context, Entity::Role(role.name), Event::Changed);
+        }
+    }
+}
+
+/// Finds or creates the user of an account. An account is never bound to an existing user by name, because people
+/// choose their own names at the provider.
+pub(crate) fn enrol(
+    context: &mut Context<'_>,
+    (issuer, subject): (&str, &str),
+    name: &str,
+) -> ApplyResult {
+    let row_key = key::account(issuer, subject);
+    if let Some(known) = rows::get::<User>(context.tables, &row_key) {
+        rows::user::get(context.tables, known.id).map_err(|_| Rejection::UserDeleted)?;
+        return rows::user::get_enabled(context.tables, known.id).map(Response::User);
+    }
+
+    let created = create(context, name)?;
+    if let Response::User(row) = &created {
+        let policy = NO_PERMISSIONS.to_owned();
+        let changed = context.position_number();
+        user_rules::put(context, row.id, |former| UserRules { policy, changed, ..former })?;
+        sso::bind(
+            context,
+            &SsoAccount { issuer: issuer.to_owned(), subject: subject.to_owned() },
+            row,
+        );
+    }
+    Ok(created)
 }

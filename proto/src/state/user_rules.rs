@@ -5,63 +5,40 @@ use crate::command::changes::UserRulesChange;
 use crate::id::UserId;
 use crate::rejection::Rejection;
 use crate::response::Response;
+use crate::row::User;
 use crate::row::identity::Entity;
-use crate::row::role::SESSION_PREFIX;
 use crate::row::rules::{UserGroup, UserRules};
-use crate::row::{AccessKey, User};
 use crate::site::field;
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::{quota, role, rows, site, user};
+use crate::state::{quota, rows, site_changes};
 use crate::tables::Reader;
-
-pub fn of(reader: &(impl Reader + ?Sized), user: UserId) -> UserRules {
-    rows::get(reader, &key::user_rules(user)).unwrap_or_default()
-}
-
-/// The groups that a user is in.
-pub fn groups_of(reader: &(impl Reader + ?Sized), rules: &UserRules) -> Vec<UserGroup> {
-    rules.groups.iter().filter_map(|name| rows::get(reader, &key::user_group(name))).collect()
-}
-
-/// An access key, with the last change of its user's policies. Authentication reads this for every request, so no
-/// later request is allowed by former policies.
-pub fn access_key(reader: &(impl Reader + ?Sized), id: &str) -> Option<AccessKey> {
-    // Every request comes here, so the likelier table is first.
-    let mut tables = [key::access_key, key::session];
-    if id.starts_with(SESSION_PREFIX) {
-        tables.reverse();
-    }
-    let row: AccessKey = tables.iter().find_map(|row_key| rows::get(reader, &row_key(id)))?;
-    let rules = of(reader, row.user);
-    if row.is_inactive || rules.is_disabled || role::is_revoked(reader, &row, &rules) {
-        return None;
-    }
-    Some(AccessKey { policies_changed: rules.policies_changed(&groups_of(reader, &rules)), ..row })
-}
 
 pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> ApplyResult {
     let changed = context.position_number();
     match change {
         UserRulesChange::UserPolicy { user, policy } => {
-            if !policy.is_empty() && *policy == of(context.tables, *user).policy {
+            if !policy.is_empty() && *policy == rows::user_rules::of(context.tables, *user).policy {
                 note_repetition(context, *user, Entity::UserPolicy)?;
             }
             let policy = policy.clone();
             set_grants(context, *user, |former| UserRules { policy, ..former })?;
             let subject = subject_of(context.tables, *user)?;
-            site::restate(context, subject, field::POLICY);
+            site_changes::restate(context, subject, field::POLICY);
         }
         UserRulesChange::UserGroups { user, groups } => {
             check_groups(context.tables, groups)?;
-            if !groups.is_empty() && *groups == of(context.tables, *user).groups {
+            if !groups.is_empty() && *groups == rows::user_rules::of(context.tables, *user).groups {
                 note_repetition(context, *user, Entity::UserGroups)?;
             }
-            if !site::is_addition(&of(context.tables, *user).groups, groups) {
+            if !site_changes::is_addition(
+                &rows::user_rules::of(context.tables, *user).groups,
+                groups,
+            ) {
                 let subject = subject_of(context.tables, *user)?;
-                site::restate_empty_set(context, subject);
+                site_changes::restate_empty_set(context, subject);
             }
             let groups = groups.clone();
             set_grants(context, *user, |former| UserRules { groups, ..former })?;
@@ -69,7 +46,7 @@ pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> App
         UserRulesChange::UserQuota { user, quota } => {
             put(context, *user, |former| UserRules { quota: *quota, ..former })?;
             quota::mark_buckets(context, *user);
-            site::touch_user(context, *user);
+            site_changes::touch_user(context, *user);
         }
         UserRulesChange::PutGroup { name, .. } if name.is_empty() => {
             return Err(Rejection::Malformed);
@@ -78,7 +55,7 @@ pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> App
             let row = UserGroup { name: name.clone(), policy: policy.clone(), changed };
             rows::put(context.tables, key::user_group(name), &row);
             revision::note(context, Entity::Group(name.clone()), Event::Changed);
-            site::restate(context, SubjectKind::Group.named(name), field::POLICY);
+            site_changes::restate(context, SubjectKind::Group.named(name), field::POLICY);
         }
         UserRulesChange::DeleteGroup { name } => {
             let row_key = key::user_group(name);
@@ -95,7 +72,7 @@ pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> App
 }
 
 pub(crate) fn subject_of(reader: &dyn Reader, id: UserId) -> Result<Subject, Rejection> {
-    Ok(SubjectKind::User.named(&user::get(reader, id)?.name))
+    Ok(SubjectKind::User.named(&rows::user::get(reader, id)?.name))
 }
 
 /// Setting the same value again makes it the later change, which wins over that of another region.
@@ -104,7 +81,7 @@ fn note_repetition(
     id: UserId,
     entity: fn(String) -> Entity,
 ) -> Result<(), Rejection> {
-    let name = user::get(context.tables, id)?.name;
+    let name = rows::user::get(context.tables, id)?.name;
     revision::note(context, entity(name), Event::Changed);
     Ok(())
 }
@@ -122,8 +99,8 @@ pub(crate) fn set_grants(
     id: UserId,
     change: impl FnOnce(UserRules) -> UserRules,
 ) -> Result<(), Rejection> {
-    let name = user::get(context.tables, id)?.name;
-    let former = of(context.tables, id);
+    let name = rows::user::get(context.tables, id)?.name;
+    let former = rows::user_rules::of(context.tables, id);
     let mut rules = change(former.clone());
     rules.changed = context.position_number();
     rules.is_restricted |= former.has_policies() && revision::is_enabled(context.tables);
@@ -155,7 +132,7 @@ pub(crate) fn put(
     change: impl FnOnce(UserRules) -> UserRules,
 ) -> Result<(), Rejection> {
     rows::get::<User>(context.tables, &key::user(user)).ok_or(Rejection::NoSuchUser)?;
-    let rules = change(of(context.tables, user));
+    let rules = change(rows::user_rules::of(context.tables, user));
     rows::put(context.tables, key::user_rules(user), &rules);
     Ok(())
 }
@@ -165,10 +142,11 @@ mod tests {
     use super::*;
     use crate::command::Operation;
     use crate::level::COMMAND_LEVEL;
+    use crate::state::session;
     use crate::state::tests::control::Control;
 
     fn changed(control: &Control) -> u64 {
-        access_key(&control.tables, "AK").unwrap().policies_changed
+        session::key_with_rules(&control.tables, "AK").unwrap().policies_changed
     }
 
     #[test]

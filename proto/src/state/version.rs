@@ -8,15 +8,13 @@ use crate::command::Target;
 use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::parts::{PartRange, PartSelection};
-use crate::object::replication_status::ReplicationStatus;
 use crate::object::selector::VersionSelector;
 use crate::object::{Blob, Body, INLINE_PARTS_MAX, Manifest, Part, Version, VersionEntry};
+use crate::rejection::Rejection;
 use crate::row::{ShardBucket, Versioning};
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
-use crate::state::{
-    alias, blob, manifest, order, original, restore, retention, rows, underway, unsent,
-};
+use crate::state::{alias, manifest, rows};
 use crate::tables::{Reader, scan};
 
 /// The current object of a key.
@@ -232,72 +230,10 @@ pub(crate) fn adopt_null_head(context: &mut Context<'_>, bucket: BucketId, key: 
     }
 }
 
-/// Deletes a version row and releases its bytes. The caller has to update the head.
-pub(crate) fn remove_entry(
-    context: &mut Context<'_>,
-    bucket: BucketId,
-    key: &ObjectKey,
-    entry: &VersionEntry,
-) {
-    unlink_entry(context, bucket, key, entry);
-    if let VersionEntry::Object(version) = entry {
-        release(context, bucket, version);
-    }
-}
-
-/// Deletes a version row and all that refers to it. The caller decides on its bytes and their counters.
-pub(crate) fn unlink_entry(
-    context: &mut Context<'_>,
-    bucket: BucketId,
-    key: &ObjectKey,
-    entry: &VersionEntry,
-) {
-    context.tables.delete(&row_key(bucket, key, entry));
-    alias::remove(context.tables, bucket, key, entry);
-    original::import::note_removed(context, bucket, key, entry);
-    order::note_removed(context, bucket, key, entry.id());
-    if entry.replication() != ReplicationStatus::Unasked {
-        unsent::forget(context, bucket, key, entry.id());
-        context.tables.delete(&key::removed_elsewhere(bucket, key, entry.id()));
-    }
-}
-
 /// Makes the newest version row of a key its head, or leaves the key without one.
 pub(crate) fn reset_head(context: &mut Context<'_>, bucket: BucketId, key: &ObjectKey) {
     let head = newest(context.tables, bucket, key).and_then(VersionEntry::object);
     set_head(context, bucket, key, head.as_ref());
-}
-
-/// Releases a version's bytes, ends its transition and its restore, and subtracts its size from the
-/// bucket's.
-pub(crate) fn release(context: &mut Context<'_>, bucket: BucketId, version: &Version) {
-    release_as(context, bucket, version, false);
-}
-
-/// Like [`release`]. `moved` says whether the bytes were copied elsewhere first.
-pub(crate) fn release_as(
-    context: &mut Context<'_>,
-    bucket: BucketId,
-    version: &Version,
-    moved: bool,
-) {
-    for blob in blobs(context.tables, version) {
-        if moved {
-            blob::release_copies(context, &blob, moved);
-        } else {
-            retention::release_deleted(context, bucket, &blob);
-        }
-    }
-    underway::end(context, version);
-    restore::forget(context, version);
-    if let Body::Manifest { .. } = version.body {
-        manifest::delete(context.tables, version.manifest_id());
-    }
-    update_counters(context, bucket, |row| {
-        row.size_bytes = row.size_bytes.saturating_sub(version.size_bytes);
-        row.compression_saved_bytes =
-            row.compression_saved_bytes.saturating_sub(version.compression_saved_bytes);
-    });
 }
 
 /// Makes a version the current object of a key, or leaves the key without one.
@@ -330,6 +266,22 @@ pub(crate) fn update_counters(
     change: impl FnOnce(&mut ShardBucket),
 ) {
     rows::update::<ShardBucket>(context.tables, key::shard_bucket(bucket), change);
+}
+
+/// The version that a command is about.
+pub(crate) fn selected(
+    context: &Context<'_>,
+    target: &Target,
+    selector: Option<VersionSelector>,
+) -> Result<Version, Rejection> {
+    let Target { bucket, key, .. } = target;
+    match selector {
+        None => head(context.tables, *bucket, key).ok_or(Rejection::NoSuchKey),
+        Some(selector) => find(context.tables, *bucket, key, selector)
+            .ok_or(Rejection::NoSuchVersion)?
+            .object()
+            .ok_or(Rejection::MethodNotAllowed),
+    }
 }
 
 #[cfg(test)]

@@ -15,7 +15,8 @@ use clap::Parser;
 use serde_json::{Value, json};
 use vaultaire_benches::{Error, print_result};
 use vaultaire_cluster::tables::Store;
-use vaultaire_proto::{BucketName, GroupId, state};
+use vaultaire_proto::state;
+use vaultaire_proto::{BucketName, GroupId};
 use vaultaire_storage::backends::disk::Disk;
 use vaultaire_storage::backends::disk::settings::Settings;
 use vaultaire_storage::identity::ExpectedIdentity;
@@ -50,7 +51,7 @@ fn fill(args: &Args) -> Result<Value, Error> {
 
     let control = tables.table(GroupId::CONTROL)?.view();
     let cluster = state::cluster(&control).ok_or("the data directory has no cluster")?;
-    let bucket = state::bucket::by_name(&control, &BucketName::parse(&args.bucket)?);
+    let bucket = state::rows::bucket::by_name(&control, &BucketName::parse(&args.bucket)?);
     let backend = state::backend::all(&control).into_iter().find(|row| row.name == TIER);
     let backend = backend.ok_or("there is no backend named hot")?;
 

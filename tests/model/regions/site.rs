@@ -28,7 +28,7 @@ use vaultaire_proto::row::replication::{Receipt, ReplicationRule, ShardReplicati
 use vaultaire_proto::row::tombstone::remote_bucket_id;
 use vaultaire_proto::row::{BackendState, BucketPhase, ShardBucket, Versioning};
 use vaultaire_proto::state::query::merge::Listing;
-use vaultaire_proto::state::{apply_entry, invariants, key, link, rows, snapshot, unsent, version};
+use vaultaire_proto::state::{apply_entry, invariants, key, link, rows, snapshot, version};
 use vaultaire_proto::stored::Stored;
 use vaultaire_proto::tables::{MemTables, Reader};
 use vaultaire_proto::{
@@ -224,7 +224,8 @@ impl Site {
         for progress in &links.links {
             let to = progress.link.remote.parse().expect("a region is named by its number");
             for lane in [Lane::New, Lane::Existing] {
-                let rows = unsent::page(&tables, (BUCKET, progress.link.id), lane, 0, usize::MAX);
+                let rows =
+                    rows::unsent::page(&tables, (BUCKET, progress.link.id), lane, 0, usize::MAX);
                 waiting.extend(rows.into_iter().map(|row| (to, lane, row)));
             }
             passes.extend(progress.link.is_passing().then_some(to));

@@ -12,8 +12,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use vaultaire_proto::command::InitCluster;
 use vaultaire_proto::id::SHARDS_MAX;
 use vaultaire_proto::row::ClusterRow;
+use vaultaire_proto::state::{self, clock};
 use vaultaire_proto::{
-    Clock, ClusterId, Command, GroupId, NodeId, Operation, Rejection, RequestId, Response, state,
+    Clock, ClusterId, Command, GroupId, NodeId, Operation, Rejection, RequestId, Response,
 };
 
 use super::directory::Directory;
@@ -158,10 +159,10 @@ impl Startup {
     async fn begin_time(&mut self, control: &Table) -> Result<(), Error> {
         let view = control.view();
         let shards = state::cluster(&view).map_or(0, |cluster| cluster.shards);
-        let mut last = state::dedupe::clock(&view).0;
+        let mut last = clock::get(&view).0;
         for shard in (1..=shards).map(GroupId) {
             let table = self.table(shard).await?;
-            last = last.max(state::dedupe::clock(&table.view()).0);
+            last = last.max(clock::get(&table.view()).0);
             self.shards.push(table);
         }
         self.config.clock.starts_after(last);

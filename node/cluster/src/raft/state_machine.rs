@@ -9,8 +9,9 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use vaultaire_proto::level::{COMMAND_LEVEL_MIN, supported_command_level};
 use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::state::{self, clock};
 use vaultaire_proto::stored::Stored;
-use vaultaire_proto::{Clock as _, Command, Operation, RequestId, TimeMs, state};
+use vaultaire_proto::{Clock as _, Command, Operation, RequestId, TimeMs};
 
 use super::codec;
 use super::log_store::LogStore;
@@ -50,7 +51,7 @@ impl StateMachine {
         let view = table.view();
         let meta = table.meta_of(&view)?;
         // Before the first command of this start is stamped.
-        clock.applied(state::dedupe::clock(&view).0);
+        clock.applied(clock::get(&view).0);
         log.installs(meta.installed.map_or(0, |installed| installed.index));
         log.applies(meta.applied.map_or(0, |applied| applied.index));
         Ok(Self { table, log, clock, meta })
@@ -224,7 +225,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             Ok(meta)
         };
         self.meta = self.table.place().run_aside(install).await.map_err(io::Error::other)??;
-        self.clock.applied(state::dedupe::clock(&self.table.view()).0);
+        self.clock.applied(clock::get(&self.table.view()).0);
         self.log.installs(self.meta.applied.map_or(0, |applied| applied.index));
         Ok(())
     }

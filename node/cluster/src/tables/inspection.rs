@@ -10,7 +10,7 @@ use std::path::Path;
 use bytes::Buf;
 use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions};
 use vaultaire_proto::row::ClusterRow;
-use vaultaire_proto::state::{self, dedupe, key};
+use vaultaire_proto::state::{self, clock, key};
 use vaultaire_proto::tables::{MemTables, Tables};
 use vaultaire_proto::{GroupId, TimeMs};
 use xxhash_rust::xxh3::Xxh3;
@@ -173,7 +173,7 @@ fn read_group(
             rows.put(row_key, value.to_vec());
         }
     }
-    Ok(GroupState { meta, clock: dedupe::clock(&rows).0, cluster: state::cluster(&rows) })
+    Ok(GroupState { meta, clock: clock::get(&rows).0, cluster: state::cluster(&rows) })
 }
 
 /// Each keyspace's file `current` has the number and the checksum of its list of tables. fjall writes that

@@ -14,15 +14,14 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::policy::NO_PERMISSIONS;
 use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::role::{self, SESSION_PREFIX, Session};
-use vaultaire_proto::state::role::SESSIONS_MAX;
+use vaultaire_proto::state::session::SESSIONS_MAX;
 use vaultaire_proto::{Consistency, GroupId, Operation, Response, UserId};
 use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::{accounts, admin, handlers};
 
 use crate::admin_token::is_same_secret;
-use crate::users;
-use crate::users::IdentityContext;
+use crate::users::{self, IdentityContext};
 
 const CODE_VALID_MS: u64 = 60 * 1000;
 pub const CODE_VALID_MS_MAX: u64 = 60 * CODE_VALID_MS;

@@ -13,11 +13,12 @@ use crate::object::{Location, Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::row::mirror::{RECOVERY_GENERATION, RECOVERY_MS};
 use crate::row::{BlobOwner, BucketPhase, ShardBucket, Versioning};
+use crate::state::cause::Happening;
 use crate::state::context::Context;
-use crate::state::events::{self, Happening};
-use crate::state::removal::{SEARCH_MAX, data_below};
+use crate::state::removal_queue::{SEARCH_MAX, data_below};
 use crate::state::{
-    blob, key, lock, object, replica, restore, rows, tombstone, underway, unsent, upload, version,
+    blob, events, garbage, guard, install, key, rows, tombstone, underway, unlink, upload,
+    upload_parts, version,
 };
 
 /// Moves an entry from its bucket to the recovery area.
@@ -32,7 +33,7 @@ pub(crate) fn set_aside(context: &mut Context<'_>, target: &Target, entry: &Vers
         let has_data = |holder| data_below(context.tables, holder, key, marker.id).is_some();
         let replaces_data = matches!(former, Some(VersionEntry::Object(_)));
         if replaces_data || !(has_data(*bucket) || has_data(area)) {
-            return object::remove(context, target, entry);
+            return unlink::remove_version(context, target, entry);
         }
     }
 
@@ -61,7 +62,7 @@ pub(super) fn recover(
     (id, null): (VersionId, bool),
     is_forced: bool,
 ) -> Result<(), Rejection> {
-    replica::versioned(context, target)?;
+    guard::versioned_bucket(context, target)?;
     let Target { bucket, key, .. } = target;
     let area = Target { bucket: bucket.recovery_area(), ..target.clone() };
 
@@ -84,11 +85,11 @@ pub(super) fn recover(
     let removed = tombstone::find(context.tables, *bucket, key, id).map_or(0, |row| row.revivals());
     let revivals = entry.mirror().revivals.max(removed).saturating_add(1);
     tombstone::delete(context.tables, *bucket, key, id);
-    unsent::forget(context, *bucket, key, id);
+    rows::unsent::forget(context, *bucket, key, id);
 
     let entry = take_out(context, (area.bucket, *bucket), key, &entry);
     let entry = as_queued(entry).with_revivals(revivals);
-    replica::sort_in(context, target, &entry);
+    install::in_order(context, target, &entry);
     queue_for_sites(context, target, &entry);
     Ok(())
 }
@@ -114,7 +115,7 @@ fn hides_kept_data(context: &Context<'_>, target: &Target, marker: VersionId) ->
 
 fn has_lost_data(context: &Context<'_>, entry: &VersionEntry) -> bool {
     let VersionEntry::Object(version) = entry else { return false };
-    let is_gone = |copy: &Location| blob::is_gone(context.tables, copy.backend);
+    let is_gone = |copy: &Location| garbage::is_gone(context.tables, copy.backend);
 
     version::blobs(context.tables, version).iter().any(|one| one.copies.iter().all(is_gone))
 }
@@ -175,7 +176,7 @@ pub(super) fn destroy(
             return Err(Rejection::NotDue);
         }
         if let VersionEntry::Object(version) = &entry {
-            lock::check_removal(version, context.now, false)?;
+            guard::check_removal(version, context.now, false)?;
         }
     }
 
@@ -191,7 +192,7 @@ pub(super) fn discard_upload(
     check_deleted(context, target)?;
     upload::find(context.tables, target, upload)?;
 
-    upload::remove(context, target, upload, &[]);
+    upload_parts::remove_upload(context, target, upload, &[]);
     Ok(())
 }
 
@@ -207,7 +208,7 @@ fn check_deleted(context: &Context<'_>, target: &Target) -> Result<(), Rejection
 
 fn remove(context: &mut Context<'_>, bucket: BucketId, key: &ObjectKey, entry: &VersionEntry) {
     version::adopt_null_head(context, bucket, key);
-    version::remove_entry(context, bucket, key, entry);
+    unlink::remove_entry(context, bucket, key, entry);
     version::reset_head(context, bucket, key);
 }
 
@@ -219,7 +220,7 @@ fn take_out(
     entry: &VersionEntry,
 ) -> VersionEntry {
     version::adopt_null_head(context, from, key);
-    version::unlink_entry(context, from, key, entry);
+    unlink::detach_entry(context, from, key, entry);
     version::reset_head(context, from, key);
 
     let VersionEntry::Object(version) = entry else { return entry.clone() };
@@ -244,7 +245,7 @@ fn end_pending_work(context: &mut Context<'_>, mut version: Version) -> Version 
         version.tiered = None;
     }
 
-    restore::forget(context, &version);
+    rows::restore::forget(context, &version);
     if let Some(archived) = &mut version.archived {
         archived.restore = None;
     }

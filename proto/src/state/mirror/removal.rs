@@ -1,7 +1,7 @@
 //! Replicates deletions by version ID and lifecycle expirations between the sites of a mirrored bucket: queues the
 //! local ones, and applies those of other sites.
 
-use super::{as_queued, find, for_each_site, is_on, leads_to_site, queue_for_sites, recovery};
+use super::{as_queued, find, for_each_site, leads_to_site, queue_for_sites, recovery};
 use crate::command::Target;
 use crate::command::replication::RemoveReplica;
 use crate::object::guards::RetentionMode;
@@ -12,16 +12,18 @@ use crate::object::{Version, VersionEntry};
 use crate::row::link::Lane;
 use crate::row::mirror::MirroredRemoval;
 use crate::row::tombstone::{Removal, Tombstone};
+use crate::state::cause::Cause;
 use crate::state::context::Context;
-use crate::state::events::Cause;
-use crate::state::removal::new_tombstone;
-use crate::state::{deletion_guard, lock, removal as region_removal, tombstone, unsent, version};
+use crate::state::removal_queue::{self, new_tombstone};
+use crate::state::{deletion_guard, guard, rows, tombstone, unsent, version};
 use crate::time::TimeMs;
 
 /// Queues the deletion of an entry that a client or a lifecycle rule has just removed here.
 pub(crate) fn queue(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
     let Target { bucket, key, .. } = target;
-    if entry.replication() == ReplicationStatus::Unasked || !is_on(context.tables, *bucket) {
+    if entry.replication() == ReplicationStatus::Unasked
+        || !rows::mirror::is_on(context.tables, *bucket)
+    {
         return;
     }
 
@@ -47,12 +49,12 @@ pub(crate) fn queue(context: &mut Context<'_>, target: &Target, entry: &VersionE
     tombstone::put(context.tables, *bucket, &row);
 
     for_each_site(context, target, entry.tags(), |context, link, rule| {
-        let places = unsent::places(context.tables, *bucket, key, id);
+        let places = rows::unsent::places(context.tables, *bucket, key, id);
         if let Some(place) = places.into_iter().find(|place| place.link == link.id) {
             if !is_guarded {
                 return;
             }
-            unsent::take(context.tables, link, place.lane, place.number);
+            rows::unsent::take(context.tables, link, place.lane, place.number);
         }
 
         let lane = if is_guarded {
@@ -60,7 +62,7 @@ pub(crate) fn queue(context: &mut Context<'_>, target: &Target, entry: &VersionE
         } else {
             Lane::New
         };
-        region_removal::queue(context, link, rule, lane, &row);
+        removal_queue::queue(context, link, rule, lane, &row);
     });
 }
 
@@ -127,13 +129,13 @@ fn must_stay(
         VersionEntry::DeleteMarker(marker) => {
             sent.is_by_rule
                 && is_newest
-                && region_removal::data_below(context.tables, *bucket, key, marker.id).is_some()
+                && removal_queue::data_below(context.tables, *bucket, key, marker.id).is_some()
         }
     }
 }
 
 fn is_locked(version: &Version, now: TimeMs) -> bool {
-    lock::check_removal(version, now, false).is_err()
+    guard::check_removal(version, now, false).is_err()
 }
 
 /// Whether the version has a lock that the deleting client has neither released nor bypassed.
@@ -191,10 +193,11 @@ fn record(
     let is_sent_from_here = entry.replication() == ReplicationStatus::Completed;
     let rules = unsent::rules(context.tables, *bucket);
     for rule in unsent::deciding(&rules, |rule| rule.selects(key, entry.tags())) {
-        let is_affected = is_sent_from_here || unsent::is_foreign(context.tables, &rule.remote);
+        let is_affected =
+            is_sent_from_here || rows::unsent::is_foreign(context.tables, &rule.remote);
         if is_affected && !leads_to_site(&rules, rule) {
-            unsent::with_link(context, *bucket, rule.link(), |context, link| {
-                region_removal::queue(context, link, rule, Lane::New, &row);
+            rows::unsent::with_link(context, *bucket, rule.link(), |context, link| {
+                removal_queue::queue(context, link, rule, Lane::New, &row);
             });
         }
     }

@@ -9,7 +9,7 @@ use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
 use crate::row::migration::Fingerprint;
 use crate::state::context::Context;
-use crate::state::{pending_write_back, upload, version};
+use crate::state::{pending_write_back, rows, upload, version};
 
 impl KeyRows<'_> {
     pub(super) fn claim(
@@ -31,7 +31,8 @@ impl KeyRows<'_> {
             }
             false => {
                 let is_due = row.due <= context.now
-                    && pending_write_back::totals(context.tables, self.bucket).out_of_band_writes
+                    && rows::pending_write_back::totals(context.tables, self.bucket)
+                        .out_of_band_writes
                         == 0;
                 self.mode.is_owned() && returning.is_none() && !self.is_original() && is_due
             }

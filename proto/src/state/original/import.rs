@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{PURGED_ROWS_MAX, check_shard, count_new, forget, row_of, shard_bucket};
+use super::{PURGED_ROWS_MAX, check_shard, count_new, row_of};
 use crate::id::order::CLOCK_MAX;
 use crate::id::{BucketId, UserId, VersionId};
 use crate::name::ObjectKey;
@@ -17,12 +17,12 @@ use crate::object::replication_status::{MirrorState, ReplicationStatus};
 use crate::object::{Body, DeleteMarker, Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::response::Response;
+use crate::row::Versioning;
 use crate::row::history::{HISTORY_VERSIONS_MAX, History, SourceVersion};
 use crate::row::source_bucket::AdoptionMode;
-use crate::row::{ShardBucket, Versioning};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
-use crate::state::{alias, pending_write_back, rows, shard, version};
+use crate::state::{alias, migration_changes, release, rows, shard, version};
 use crate::tables::{Reader, scan};
 use crate::time::TimeMs;
 
@@ -41,7 +41,7 @@ pub(crate) fn add(
     has_locks: bool,
     histories: &[History],
 ) -> ApplyResult {
-    let row = shard_bucket(context, bucket)?;
+    let row = migration_changes::shard_bucket(context, bucket)?;
     if row.adoption != Some(AdoptionMode::Indexing) || row.versioning == Versioning::Off {
         return Err(Rejection::Superseded);
     }
@@ -131,7 +131,7 @@ impl Import<'_> {
 
         rows::put(context.tables, version::row_key(bucket, key, &entry), &entry);
         alias::add(context.tables, bucket, key, &entry);
-        count(context, bucket, &entry, 1);
+        migration_changes::count(context, bucket, &entry, 1);
     }
 
     /// Records that the source has a version which clients must not see.
@@ -154,8 +154,9 @@ pub(super) fn entries(reader: &dyn Reader, bucket: BucketId, key: &ObjectKey) ->
 
 /// The latest time at which an imported version sorts below every write, whatever the source's clock says.
 pub(super) fn latest_time(context: &Context<'_>, bucket: BucketId) -> TimeMs {
-    let first_write =
-        pending_write_back::totals(context.tables, bucket).first_change.unwrap_or(context.now);
+    let first_write = rows::pending_write_back::totals(context.tables, bucket)
+        .first_change
+        .unwrap_or(context.now);
     TimeMs(first_write.min(CLOCK_MAX).0.saturating_sub(1))
 }
 
@@ -173,41 +174,13 @@ pub(super) fn discard(
 ) {
     context.tables.delete(&version::row_key(bucket, key, entry));
     alias::remove(context.tables, bucket, key, entry);
-    count(context, bucket, entry, -1);
+    migration_changes::count(context, bucket, entry, -1);
 
     if let VersionEntry::Object(object) = entry {
-        forget(context, bucket, key, object);
-        version::release_as(context, bucket, object, true);
+        migration_changes::forget_original(context, bucket, key, object);
+        release::version_as(context, bucket, object, true);
     }
     update_head(context, bucket, key);
-}
-
-/// Records that a client has changed the bucket, if that is versioned and migrating.
-pub(crate) fn note_change(context: &mut Context<'_>, bucket: BucketId, row: &ShardBucket) {
-    if is_migrating(row)
-        && pending_write_back::totals(context.tables, bucket).first_change.is_none()
-    {
-        let now = context.now;
-        pending_write_back::count(context, bucket, |all| all.first_change = Some(now));
-    }
-}
-
-/// Records that a client has deleted or replaced an entry, if the source still has it.
-pub(crate) fn note_removed(
-    context: &mut Context<'_>,
-    bucket: BucketId,
-    key: &ObjectKey,
-    entry: &VersionEntry,
-) {
-    let Some(removed) = SourceVersion::of(entry) else { return };
-    let Some(row) = shard_bucket(context, bucket).ok().filter(is_migrating) else { return };
-
-    rows::put(context.tables, key::removed_import(bucket, key, removed.lookup_id()), &removed);
-    count(context, bucket, entry, -1);
-    if let VersionEntry::Object(object) = entry {
-        forget(context, bucket, key, object);
-    }
-    note_change(context, bucket, &row);
 }
 
 /// Removes a page of versions in a rollback, and returns their number.
@@ -236,18 +209,4 @@ pub(super) fn purge_removals(context: &mut Context<'_>, bucket: BucketId) -> usi
         context.tables.delete(row_key);
     }
     page.len()
-}
-
-fn is_migrating(row: &ShardBucket) -> bool {
-    row.versioning != Versioning::Off && row.adoption.is_some_and(AdoptionMode::tracks_source)
-}
-
-fn count(context: &mut Context<'_>, bucket: BucketId, entry: &VersionEntry, change: i64) {
-    pending_write_back::count(context, bucket, |all| {
-        let counter = match entry {
-            VersionEntry::Object(_) => &mut all.versions,
-            VersionEntry::DeleteMarker(_) => &mut all.delete_markers,
-        };
-        *counter = counter.saturating_add_signed(change);
-    });
 }

@@ -1,7 +1,7 @@
 //! Applies the move of an *original*, an object whose data is still in the source bucket of a migration, to one of
 //! the cluster's tiers. As in `transition.rs`, a concurrent overwrite or DELETE wins.
 
-use super::{KeyRows, drop_parts, forget, target};
+use super::KeyRows;
 use crate::command::CreateUpload;
 use crate::command::migration::upload_of_move;
 use crate::object::archived::Archived;
@@ -12,7 +12,9 @@ use crate::row::BlobOwner;
 use crate::row::migration::Fingerprint;
 use crate::row::source_bucket::AdoptionMode;
 use crate::state::context::Context;
-use crate::state::{blob, guard, pending_write_back, underway, upload, version};
+use crate::state::{
+    blob, garbage, guard, migration_changes, pending_write_back, rows, underway, upload, version,
+};
 
 impl KeyRows<'_> {
     /// The original, if this transition is its last.
@@ -35,7 +37,7 @@ impl KeyRows<'_> {
     ) -> Result<(), Rejection> {
         let owner = self.moving(transition)?.owner;
         let (target, id) = (
-            target(self.bucket, self.key),
+            migration_changes::target(self.bucket, self.key),
             upload_of_move(context.group, self.bucket, self.key, transition),
         );
         if upload::find(context.tables, &target, id).is_err() {
@@ -100,7 +102,7 @@ impl KeyRows<'_> {
             whole.is_none_or(|part| part.blob.content_bytes() == original.size_bytes)
         };
         let Some(original) = described.filter(fits) else {
-            whole.inspect(|part| blob::discard_new(context, &part.blob));
+            whole.inspect(|part| garbage::discard_new(context, &part.blob));
             return Err(Rejection::Superseded);
         };
         let mut moved = Version { body: self.body(context, &original, whole)?, ..original.clone() };
@@ -108,7 +110,7 @@ impl KeyRows<'_> {
         moved.replication.manifest = version::manifest_name(context, moved.id, &moved.body);
         underway::end(context, &moved);
         version::update(context, bucket, key, &moved);
-        let stale_object = forget(context, bucket, key, &original);
+        let stale_object = migration_changes::forget_original(context, bucket, key, &original);
         if let Some(stale_object) = stale_object.filter(|_| !self.is_versioned) {
             pending_write_back::leave(context, bucket, key, stale_object);
             pending_write_back::update(context, bucket, key, |row| row.is_moved = true);
@@ -137,7 +139,7 @@ impl KeyRows<'_> {
         let id = upload_of_move(context.group, bucket, key, transition);
         let (_, parts) = upload::take_parts(
             context,
-            &target(bucket, key),
+            &migration_changes::target(bucket, key),
             id,
             original.etag.parts,
             original.size_bytes,
@@ -177,7 +179,7 @@ impl KeyRows<'_> {
             pending_write_back::update(context, bucket, key, |_| {});
         }
 
-        pending_write_back::count(context, bucket, |all| {
+        rows::pending_write_back::count(context, bucket, |all| {
             all.refusals = all.refusals.saturating_add(1);
             all.refusal = format!("{:?}: its copy here was damaged; move it again", key.as_str());
         });
@@ -191,11 +193,11 @@ impl KeyRows<'_> {
         reason: &str,
     ) -> Result<(), Rejection> {
         let original = self.moving(transition)?;
-        drop_parts(context, self.bucket, self.key, original);
+        migration_changes::drop_parts(context, self.bucket, self.key, original);
         underway::end(context, original);
         let unsent = Version { tiered: None, ..original.clone() };
         version::update(context, self.bucket, self.key, &unsent);
-        pending_write_back::count(context, self.bucket, |all| {
+        rows::pending_write_back::count(context, self.bucket, |all| {
             all.refusals = all.refusals.saturating_add(1);
             all.refusal = format!("{:?}: {reason}", self.key.as_str());
         });

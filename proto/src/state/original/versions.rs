@@ -16,7 +16,7 @@ use crate::row::history::{self, SourceVersion};
 use crate::row::migration::OutOfBandWrite;
 use crate::row::source_bucket::AdoptionMode;
 use crate::state::context::Context;
-use crate::state::{key, lock, pending_write_back, rows, version};
+use crate::state::{guard, key, pending_write_back, release, rows, unlink, version};
 use crate::time::TimeMs;
 
 /// How a history at the source differs from the rows.
@@ -171,7 +171,7 @@ impl KeyRows<'_> {
 
     /// False for a delete marker, because a HEAD may not return its date.
     fn is_after_cutover(&self, context: &Context<'_>, listed: &SourceVersion) -> bool {
-        let cutover = pending_write_back::totals(context.tables, self.bucket).cutover;
+        let cutover = rows::pending_write_back::totals(context.tables, self.bucket).cutover;
         listed.fingerprint().zip(cutover).is_some_and(|(object, time)| !object.is_older_than(time))
     }
 
@@ -240,7 +240,7 @@ impl KeyRows<'_> {
         for unknown in written {
             let replaced = self.entry(context, unknown).and_then(VersionEntry::object);
             if let Some(replaced) = replaced.filter(|object| !object.is_original()) {
-                lock::check_removal(&replaced, context.now, false)?;
+                guard::check_removal(&replaced, context.now, false)?;
             }
         }
 
@@ -248,7 +248,7 @@ impl KeyRows<'_> {
         self.add_unlisted(context, import, found, unlisted);
         for (rank, unknown) in (1_u64..).zip(written.iter().rev()) {
             if let Some(replaced) = self.entry(context, unknown) {
-                version::remove_entry(context, self.bucket, self.key, &replaced);
+                unlink::remove_entry(context, self.bucket, self.key, &replaced);
             }
             import.put(context, time, rank, unknown);
             import::update_head(context, self.bucket, self.key);
@@ -274,7 +274,7 @@ impl KeyRows<'_> {
             .filter(|object| id.is_imported() && !object.is_original())
             .ok_or(Rejection::Superseded)?;
 
-        version::release_as(context, bucket, &moved, true);
+        release::version_as(context, bucket, &moved, true);
         let locks = moved.replication.locks.clone();
         let original = Version {
             body: Body::Original { is_retagged: true, has_unread_locks: false },
@@ -288,7 +288,7 @@ impl KeyRows<'_> {
         version::update(context, bucket, key, &original);
         count_new(context, bucket, 1, original.size_bytes);
 
-        pending_write_back::count(context, bucket, |all| {
+        rows::pending_write_back::count(context, bucket, |all| {
             all.refusals = all.refusals.saturating_add(1);
             all.refusal = format!("{:?}: its copy here was damaged; move it again", key.as_str());
         });

@@ -7,8 +7,7 @@ use crate::site::problem::Problem;
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
 use crate::state::site::effect::Effect;
-use crate::state::site::store;
-use crate::state::{sso, user};
+use crate::state::{rows, sso};
 use crate::tables::Reader;
 
 /// Records that a local command has blocked the account, or has linked it again.
@@ -23,7 +22,7 @@ pub(super) fn observe(reader: &dyn Reader, entry: &mut SiteEntry) {
 }
 
 pub(super) fn is_blocked(reader: &dyn Reader, account: &SsoAccount) -> bool {
-    store::get(reader, &Subject::of_account(account)).is_some_and(|entry| entry.exists())
+    rows::site::get(reader, &Subject::of_account(account)).is_some_and(|entry| entry.exists())
 }
 
 /// A block wins over a concurrent sign-in or link.
@@ -36,10 +35,10 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &SiteEntry) -> Effect {
         sso::link(context, id, None)?;
 
         // The retries of the user's entry link the account again if the block is lifted.
-        let holder = SubjectKind::User.named(&user::get(context.tables, id)?.name);
-        if let Some(mut holder) = store::get(context.tables, &holder) {
+        let holder = SubjectKind::User.named(&rows::user::get(context.tables, id)?.name);
+        if let Some(mut holder) = rows::site::get(context.tables, &holder) {
             holder.local.problem = Some(Problem::AccountBlocked);
-            store::put(context, holder);
+            rows::site::put(context, holder);
         }
     }
 

@@ -18,8 +18,8 @@ use crate::state::context::Context;
 use crate::state::revision::{self, Event};
 use crate::state::site::effect::Effect;
 use crate::state::site::epochs::{self, EXCLUSION_STEP};
-use crate::state::site::{export, identities, principals, store};
-use crate::state::{bucket, named_key, user};
+use crate::state::site::{export, identities, principals};
+use crate::state::{bucket, named_key, rows, user};
 use crate::tables::Reader;
 
 /// The characters of a lifecycle rule's ID that leave room for a suffix, within S3's limit of 255.
@@ -108,7 +108,7 @@ fn delete_if_empty(context: &mut Context<'_>, entry: &mut SiteEntry, row: Bucket
 }
 
 fn has_owner_of(reader: &dyn Reader, entry: &SiteEntry, row: &Bucket) -> bool {
-    let Ok(owner) = user::get(reader, row.owner) else { return false };
+    let Ok(owner) = rows::user::get(reader, row.owner) else { return false };
     let mut owners = entry.register(field::OWNER).into_iter().flat_map(|register| &register.values);
     owners.any(|one| field::comparable(field::OWNER, &one.value) == owner.name.as_bytes())
 }
@@ -128,7 +128,7 @@ fn create(context: &mut Context<'_>, name: &str, wanted: &Fields) -> Result<Buck
 
 fn transfer(context: &mut Context<'_>, row: Bucket, wanted: &Fields) -> Effect {
     let reference: SiteReference = wanted.decoded(field::OWNER).unwrap_or_default();
-    if user::get(context.tables, row.owner)?.name != reference.name {
+    if rows::user::get(context.tables, row.owner)?.name != reference.name {
         let owner = owner(context.tables, wanted)?;
         bucket::transfer(context, row, owner)?;
     }
@@ -139,7 +139,7 @@ fn transfer(context: &mut Context<'_>, row: Bucket, wanted: &Fields) -> Effect {
 pub(super) fn update(context: &mut Context<'_>, entry: &SiteEntry, wanted: &Fields) -> Effect {
     let former = export::find_bucket(context.tables, &entry.subject.name);
     let former = former.ok_or(Rejection::NoSuchBucket)?;
-    let former_extras = bucket::extras(context.tables, former.id);
+    let former_extras = rows::bucket::extras(context.tables, former.id);
     let local = export::fields(context.tables, entry).unwrap_or_default();
 
     let mut row = former.clone();
@@ -297,7 +297,7 @@ pub(super) fn has_missed_comparison(
 pub(super) fn keep_uncompared(context: &mut Context<'_>, mut own: SiteEntry) {
     own.local.epoch = own.epoch;
     own.local.is_kept = true;
-    store::put(context, own);
+    rows::site::put(context, own);
 }
 
 /// Whether the bucket was included after this site's copy had stopped replicating. The copy may have been
@@ -317,7 +317,7 @@ pub(super) fn suspend_other_owner(context: &mut Context<'_>, later: &SiteEntry) 
         return;
     }
 
-    let reviewer = user::by_name(context.tables, REVIEW_USER);
+    let reviewer = rows::user::by_name(context.tables, REVIEW_USER);
     let reviewer = reviewer.unwrap_or_else(|| user::add(context, REVIEW_USER));
     if row.owner != reviewer.id {
         // It fails only for a user that does not exist.

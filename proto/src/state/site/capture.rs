@@ -11,19 +11,18 @@ use crate::site::problem::Problem;
 use crate::site::register::Stamp;
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
-use crate::state::site::{
-    accounts, epochs, export, members, principals, quarantine, roles, rules, store,
-};
+use crate::state::rows;
+use crate::state::site::{accounts, epochs, export, members, principals, quarantine, roles, rules};
 
 pub(super) fn capture(context: &mut Context<'_>, subject: &Subject) {
     if subject.kind == SubjectKind::Key {
         members::follow_token(context, &subject.name);
     }
 
-    let known = store::get(context.tables, subject);
+    let known = rows::site::get(context.tables, subject);
     // A joining site does not know yet whether the others have the subject, and in which epoch.
-    let must_wait = known.is_none() && store::is_receiving(context.tables);
-    if must_wait || subject.kind == SubjectKind::Member || !store::is_member(context.tables) {
+    let must_wait = known.is_none() && rows::site::is_receiving(context.tables);
+    if must_wait || subject.kind == SubjectKind::Member || !rows::site::is_member(context.tables) {
         return;
     }
 
@@ -33,7 +32,7 @@ pub(super) fn capture(context: &mut Context<'_>, subject: &Subject) {
         epochs::separate_owners(context, &mut entry);
         rules::maintain(context, &entry);
     }
-    store::put(context, entry);
+    rows::site::put(context, entry);
 }
 
 /// A merge can change other subjects: the deletion of a group removes its members. Every site derives
@@ -42,16 +41,16 @@ pub(super) fn ignore_side_effects(context: &mut Context<'_>) {
     // The entry of an account already tells whether the original site has lifted the block since.
     let tables = &*context.tables;
     context.touched.retain(|subject| {
-        subject.kind != SubjectKind::BlockedAccount || store::get(tables, subject).is_none()
+        subject.kind != SubjectKind::BlockedAccount || rows::site::get(tables, subject).is_none()
     });
 
     for subject in context.touched.clone() {
-        let entry = store::get(context.tables, &subject).filter(|entry| entry.local.epoch > 0);
+        let entry = rows::site::get(context.tables, &subject).filter(|entry| entry.local.epoch > 0);
         let Some(mut entry) = entry else { continue };
 
         if let Some(fields) = export::fields(context.tables, &entry) {
             entry.local.digests = digests(&fields);
-            store::put(context, entry);
+            rows::site::put(context, entry);
         }
     }
 }
@@ -109,7 +108,7 @@ fn share_all_settings(context: &Context<'_>, entry: &mut SiteEntry) -> Fields {
 
 /// With a writer of its own, a creation never replaces one that this site forgot in a rollback.
 fn stamp_of_creation(context: &Context<'_>) -> Stamp {
-    let stamp = store::stamp(context);
+    let stamp = rows::site::stamp(context);
     let writer = xxh3_64_with_seed(&stamp.sequence.to_be_bytes(), stamp.writer);
 
     Stamp { writer, ..stamp }
@@ -125,9 +124,9 @@ fn record_deletion(context: &Context<'_>, entry: &mut SiteEntry) {
         return entry.delete();
     }
 
-    epochs::end_epoch(entry, store::stamp(context));
+    epochs::end_epoch(entry, rows::site::stamp(context));
     if let Some(owner) = owner {
-        entry.write(field::OWNER, store::stamp(context), owner);
+        entry.write(field::OWNER, rows::site::stamp(context), owner);
     }
 }
 
@@ -165,7 +164,7 @@ fn record_creation(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields
         return;
     }
 
-    if store::is_receiving(context.tables) {
+    if rows::site::is_receiving(context.tables) {
         keep_local_secret(entry, fields);
     }
     let shared = entry.fields();
@@ -173,7 +172,7 @@ fn record_creation(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields
     if entry.subject.kind == SubjectKind::Bucket {
         // A joining site does not know the epochs of its users yet.
         let has_other_owner = fields.get(field::OWNER) != shared.get(field::OWNER);
-        if has_other_owner && !store::is_receiving(context.tables) {
+        if has_other_owner && !rows::site::is_receiving(context.tables) {
             differences.push(field::OWNER);
         }
 
@@ -185,7 +184,7 @@ fn record_creation(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields
     }
 
     // A join has confirmed that the two are one user.
-    if entry.subject.kind == SubjectKind::User && !store::is_receiving(context.tables) {
+    if entry.subject.kind == SubjectKind::User && !rows::site::is_receiving(context.tables) {
         entry.write_concurrently(field::CREATED, stamp, fields.get(field::ACCOUNT).to_vec());
     }
 
@@ -261,7 +260,7 @@ fn record_changes(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields)
         changed.extend(lost.iter().map(|group| format!("{}{group}", field::GROUP_PREFIX)));
     }
 
-    let stamp = store::stamp(context);
+    let stamp = rows::site::stamp(context);
     let is_enabled_now = changed.contains(field::DISABLED) && !fields.is_set(field::DISABLED);
     if is_enabled_now && entry.has_namesakes() {
         entry.write(field::CREATED, stamp, field::flag(true));

@@ -6,7 +6,8 @@
 use crate::site::entry::SiteEntry;
 use crate::site::field;
 use crate::state::context::Context;
-use crate::state::site::{buckets, epochs, export, merge, store};
+use crate::state::rows;
+use crate::state::site::{buckets, epochs, export, merge};
 use crate::tables::Reader;
 
 /// Whether a copy of an entry has a change of permissions or of shared expiration rules that none of the
@@ -27,7 +28,7 @@ fn is_new(copy: &SiteEntry, others: &[SiteEntry], name: &str) -> bool {
 
 /// Merges the entry of a bucket.
 pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
-    let own = store::get_or_new(context.tables, &incoming.subject);
+    let own = rows::site::get_or_new(context.tables, &incoming.subject);
     let mut ended = epochs::predecessors(incoming);
     let mut unsent = None;
     let mut needs_review = false;
@@ -62,10 +63,10 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
     }
     merge::merge_entry(context, incoming);
 
-    let mut entry = store::get_or_new(context.tables, &incoming.subject);
+    let mut entry = rows::site::get_or_new(context.tables, &incoming.subject);
     let is_notable = needs_review || unsent.is_some();
     if is_notable && !epochs::has_unrelated_buckets(&entry) {
-        let stamp = store::stamp(context);
+        let stamp = rows::site::stamp(context);
         if let Some(unsent) = unsent {
             entry.write_concurrently(field::PREDECESSOR, stamp, unsent);
         }
@@ -117,7 +118,7 @@ fn is_separated(own: &SiteEntry, incoming: &SiteEntry) -> bool {
 /// Leaves the local bucket only the permissions that the other entry grants too. With
 /// `includes_expiration`, it also keeps its expiration rules only if the other entry has the same.
 fn restrict(context: &mut Context<'_>, other: &SiteEntry, includes_expiration: bool) {
-    let stamp = store::stamp(context);
+    let stamp = rows::site::stamp(context);
     let mut combined = SiteEntry::new(other.subject.clone());
     combined.write(field::SHARES_EXPIRATION, stamp, field::flag(includes_expiration));
     let Some(local) = export::fields(context.tables, &combined) else { return };

@@ -6,7 +6,7 @@ use crate::site::field;
 use crate::site::problem::Problem;
 use crate::site::register::Stamp;
 use crate::state::context::Context;
-use crate::state::site::store;
+use crate::state::rows;
 use crate::stored::Stored;
 
 /// Begins the next epoch in which the bucket does not exist.
@@ -50,7 +50,7 @@ pub(super) const EXCLUSION_STEP: u64 = 1 << 32;
 pub(super) fn separate_owners(context: &Context<'_>, entry: &mut SiteEntry) {
     if entry.exists() && entry.has_conflict(field::OWNER) {
         begin_exclusion(context, entry);
-        entry.write(field::OWNERS_DIFFERED, store::stamp(context), field::flag(true));
+        entry.write(field::OWNERS_DIFFERED, rows::site::stamp(context), field::flag(true));
         detach(entry);
         entry.local.problem = Some(Problem::DifferentOwners);
     }
@@ -60,7 +60,7 @@ pub(super) fn separate_owners(context: &Context<'_>, entry: &mut SiteEntry) {
 /// name. Only an inclusion compares the two.
 pub(super) fn separate_migrated(context: &Context<'_>, entry: &mut SiteEntry) {
     begin_exclusion(context, entry);
-    entry.write(field::WAS_MIGRATED, store::stamp(context), field::flag(true));
+    entry.write(field::WAS_MIGRATED, rows::site::stamp(context), field::flag(true));
     detach(entry);
     entry.local.problem = Some(Problem::MigratedName);
 }
@@ -72,9 +72,9 @@ pub(super) fn has_unrelated_buckets(entry: &SiteEntry) -> bool {
 
 /// An exclusion begins an epoch, so it wins over concurrent changes as a deletion does.
 pub(super) fn begin_exclusion(context: &Context<'_>, entry: &mut SiteEntry) {
-    end_epoch(entry, store::stamp(context));
+    end_epoch(entry, rows::site::stamp(context));
     entry.epoch = (entry.epoch / EXCLUSION_STEP).saturating_add(1).saturating_mul(EXCLUSION_STEP);
-    entry.write(field::EXCLUDED, store::stamp(context), field::flag(true));
+    entry.write(field::EXCLUDED, rows::site::stamp(context), field::flag(true));
 }
 
 pub(super) fn has_missed_exclusion(own: &SiteEntry, incoming: &SiteEntry) -> bool {

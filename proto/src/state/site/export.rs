@@ -17,8 +17,8 @@ use crate::site::policy;
 use crate::site::problem::QUARANTINE_GROUP;
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::key::{self, Prefix};
-use crate::state::site::{roles, store};
-use crate::state::{bucket, revision, rows, user, user_rules};
+use crate::state::site::roles;
+use crate::state::{revision, rows};
 use crate::stored::Stored;
 use crate::tables::Reader;
 
@@ -49,7 +49,7 @@ pub(super) fn fields(reader: &dyn Reader, entry: &SiteEntry) -> Option<Fields> {
 }
 
 pub(super) fn find_bucket(reader: &dyn Reader, name: &str) -> Option<Bucket> {
-    bucket::by_name(reader, &BucketName::parse_stored(name).ok()?)
+    rows::bucket::by_name(reader, &BucketName::parse_stored(name).ok()?)
 }
 
 fn of_group(reader: &dyn Reader, name: &str) -> Option<Fields> {
@@ -61,8 +61,8 @@ fn of_group(reader: &dyn Reader, name: &str) -> Option<Fields> {
 }
 
 fn of_user(reader: &dyn Reader, name: &str) -> Option<Fields> {
-    let user = user::by_name(reader, name).filter(|_| !is_local_user(name))?;
-    let rules = user_rules::of(reader, user.id);
+    let user = rows::user::by_name(reader, name).filter(|_| !is_local_user(name))?;
+    let rules = rows::user_rules::of(reader, user.id);
     let record = revision::record(reader, &Entity::User(name.to_owned()));
 
     let mut fields = Fields::default();
@@ -105,7 +105,7 @@ fn of_key(reader: &dyn Reader, id: &str) -> Option<Fields> {
 
 fn of_role(reader: &dyn Reader, name: &str) -> Option<Fields> {
     let role: Role = rows::get(reader, &key::role(name))?;
-    let rules = user_rules::of(reader, role.user);
+    let rules = rows::user_rules::of(reader, role.user);
 
     let mut fields = Fields::default();
     fields.set(field::POLICY, of_identity(&rules.policy).into_bytes());
@@ -136,7 +136,7 @@ pub(super) fn token_purpose(issuer: &str) -> String {
 fn of_bucket(reader: &dyn Reader, entry: &SiteEntry) -> Option<Fields> {
     let row =
         find_bucket(reader, &entry.subject.name).filter(|row| row.rules.adoption.is_none())?;
-    let extras = bucket::extras(reader, row.id);
+    let extras = rows::bucket::extras(reader, row.id);
     let no_extras = BucketExtras::default;
     let no_rules = BucketRules::default();
     let rules = row.rules;
@@ -212,7 +212,7 @@ fn of_identity(text: &str) -> String {
 }
 
 fn name_of_account(reader: &dyn Reader, number: u64) -> Option<String> {
-    if let Ok(user) = user::get(reader, UserId(number)) {
+    if let Ok(user) = rows::user::get(reader, UserId(number)) {
         return Some(user.name);
     }
 
@@ -222,7 +222,7 @@ fn name_of_account(reader: &dyn Reader, number: u64) -> Option<String> {
 }
 
 fn reference(reader: &dyn Reader, id: UserId) -> Option<SiteReference> {
-    let name = user::get(reader, id).ok()?.name;
+    let name = rows::user::get(reader, id).ok()?.name;
     let epoch = match roles::of_user(reader, &name) {
         Some(role) => roles::epoch_of(reader, &role),
         None => epoch_of(reader, &SubjectKind::User.named(&name)),
@@ -232,7 +232,7 @@ fn reference(reader: &dyn Reader, id: UserId) -> Option<SiteReference> {
 
 /// A subject without an entry will get the first epoch.
 pub(super) fn epoch_of(reader: &dyn Reader, subject: &Subject) -> u64 {
-    store::get(reader, subject).map_or(0, |entry| entry.local.epoch).max(1)
+    rows::site::get(reader, subject).map_or(0, |entry| entry.local.epoch).max(1)
 }
 
 /// Whether this cluster has revoked a user, key or role that has no entry.

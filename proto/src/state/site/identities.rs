@@ -17,10 +17,10 @@ use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
+use crate::state::rows::site::Referent;
 use crate::state::site::effect::{self, Effect};
-use crate::state::site::store::{self, Referent};
 use crate::state::site::{accounts, epochs, export, principals, quarantine, roles};
-use crate::state::{access_key, bucket, role, rows, sso, user, user_rules};
+use crate::state::{access_key, bucket, role, rows, session, sso, user, user_rules};
 use crate::tables::Reader;
 
 /// The elements of a set that can be in effect here.
@@ -53,7 +53,7 @@ pub(super) fn apply_group(context: &mut Context<'_>, entry: &mut SiteEntry) -> E
 /// access), unless the removal of its membership is still to arrive.
 fn delete_group(context: &mut Context<'_>, name: &str) -> Effect {
     for user in rows::all::<User>(context.tables, &key::all(Prefix::User)) {
-        let mut groups = user_rules::of(context.tables, user.id).groups;
+        let mut groups = rows::user_rules::of(context.tables, user.id).groups;
         if groups.iter().any(|group| group == name) {
             quarantine::create_group(context)?;
             groups.retain(|group| group != name && group != QUARANTINE_GROUP);
@@ -61,10 +61,10 @@ fn delete_group(context: &mut Context<'_>, name: &str) -> Effect {
             user_rules::set_grants(context, user.id, |former| UserRules { groups, ..former })?;
 
             if let Some(mut member) =
-                store::get(context.tables, &SubjectKind::User.named(&user.name))
+                rows::site::get(context.tables, &SubjectKind::User.named(&user.name))
             {
                 member.local.problem = Some(Problem::LostGroup { group: name.to_owned() });
-                store::put(context, member);
+                rows::site::put(context, member);
             }
         }
     }
@@ -91,8 +91,9 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
         return record_deleted_user(context, &name);
     }
 
-    let existing = user::by_name(context.tables, &name);
-    let current = existing.as_ref().map(|user| user_rules::of(context.tables, user.id).groups);
+    let existing = rows::user::by_name(context.tables, &name);
+    let current =
+        existing.as_ref().map(|user| rows::user_rules::of(context.tables, user.id).groups);
     let mut groups =
         elements(context.tables, &wanted, SubjectKind::Group, &current.unwrap_or_default());
     let id = match (existing, &groups.awaited) {
@@ -136,10 +137,10 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
 /// The buckets of a deleted user, if another site has given all of them to the next user of that name.
 /// Neither the deletion nor the transfers could come first, so one command makes all.
 fn inherited_buckets(reader: &dyn Reader, entry: &SiteEntry) -> Option<Vec<Bucket>> {
-    let former = user::by_name(reader, &entry.subject.name).filter(|_| entry.exists())?;
+    let former = rows::user::by_name(reader, &entry.subject.name).filter(|_| entry.exists())?;
     let heir = SiteReference { name: former.name, epoch: entry.epoch };
 
-    let owned = bucket::of_owner(reader, former.id);
+    let owned = rows::bucket::of_owner(reader, former.id);
     let groups = elements(reader, &entry.fields(), SubjectKind::Group, &[]);
     let is_ready = !owned.is_empty()
         && owned.iter().all(|row| is_given_to(reader, row, &heir))
@@ -174,7 +175,7 @@ fn update_user(
 ) -> Effect {
     let wanted = entry.fields();
     let local = export::fields(context.tables, entry).unwrap_or_default();
-    let rules = user_rules::of(context.tables, id);
+    let rules = rows::user_rules::of(context.tables, id);
 
     let keeps_policy = local.agrees(&wanted, field::POLICY);
     let policy = if keeps_policy { rules.policy } else { wanted.text(field::POLICY) };
@@ -183,7 +184,7 @@ fn update_user(
     }
 
     let is_restricted = wanted.is_set(field::RESTRICTED) || entry.has_conflict(field::POLICY);
-    if user_rules::of(context.tables, id).is_restricted != is_restricted {
+    if rows::user_rules::of(context.tables, id).is_restricted != is_restricted {
         user_rules::set_restricted(context, id, is_restricted)?;
     }
 
@@ -203,18 +204,18 @@ fn update_user(
 
 /// A user who owns buckets here loses all access, and is deleted once the buckets are gone.
 fn delete_user(context: &mut Context<'_>, name: &str) -> Effect {
-    let Some(deleted) = user::by_name(context.tables, name) else { return Ok(()) };
+    let Some(deleted) = rows::user::by_name(context.tables, name) else { return Ok(()) };
     let id = deleted.id;
-    let Some(owned) = bucket::of_owner(context.tables, id).into_iter().next() else {
+    let Some(owned) = rows::bucket::of_owner(context.tables, id).into_iter().next() else {
         user::delete(context, id)?;
         return Ok(());
     };
 
-    if !user_rules::of(context.tables, id).is_disabled {
+    if !rows::user_rules::of(context.tables, id).is_disabled {
         user::set_status(context, id, true)?;
     }
-    role::forget_user(context, &deleted);
-    for row in access_key::of_user(context.tables, id) {
+    user::remove_from_roles(context, &deleted);
+    for row in rows::access_key::of_user(context.tables, id) {
         access_key::delete(context, &row.access_key)?;
     }
     Err(Problem::OwnsBucket { bucket: owned.name.to_string() })
@@ -234,7 +235,7 @@ pub(super) fn apply_key(context: &mut Context<'_>, entry: &mut SiteEntry) -> Eff
     let wanted = entry.fields();
     let owner: SiteReference = wanted.decoded(field::OWNER).unwrap_or_default();
     let owner_subject = SubjectKind::User.named(&owner.name);
-    let referent = store::referent(context.tables, &owner_subject, owner.epoch);
+    let referent = rows::site::referent(context.tables, &owner_subject, owner.epoch);
 
     // A key that was created concurrently with the deletion of its user is deleted too.
     if entry.exists() && referent == Referent::Deleted {
@@ -248,7 +249,7 @@ pub(super) fn apply_key(context: &mut Context<'_>, entry: &mut SiteEntry) -> Eff
         return Ok(());
     }
 
-    let existing = access_key::get(context.tables, &id).ok();
+    let existing = rows::access_key::get(context.tables, &id).ok();
     if existing.is_some() && entry.local.epoch == 0 {
         return Err(Problem::ReplicationKey);
     }
@@ -259,7 +260,8 @@ pub(super) fn apply_key(context: &mut Context<'_>, entry: &mut SiteEntry) -> Eff
         access_key::set_status(context, &id, is_inactive)?;
     }
 
-    let user = user::by_name(context.tables, &owner.name).filter(|_| referent == Referent::Present);
+    let user =
+        rows::user::by_name(context.tables, &owner.name).filter(|_| referent == Referent::Present);
     let user = user.ok_or_else(|| effect::awaiting(&owner_subject))?;
     let local = export::fields(context.tables, entry).unwrap_or_default();
     let parts = [field::OWNER, field::LIMITS, field::SECRET];
@@ -297,7 +299,7 @@ pub(super) fn apply_role(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
     let trusted = elements(context.tables, &wanted, SubjectKind::User, &existing.trusted_users);
     if !local.differences(&wanted).is_empty() {
         let policy = if local.agrees(&wanted, field::POLICY) {
-            user_rules::of(context.tables, existing.user).policy
+            rows::user_rules::of(context.tables, existing.user).policy
         } else {
             wanted.text(field::POLICY)
         };
@@ -320,7 +322,7 @@ pub(super) fn apply_role(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
 fn take_over_buckets(context: &mut Context<'_>, entry: &SiteEntry) -> Effect {
     let name = &entry.subject.name;
     let Some(former) = role::predecessor(context.tables, name) else { return Ok(()) };
-    let owned = bucket::of_owner(context.tables, former);
+    let owned = rows::bucket::of_owner(context.tables, former);
     if owned.is_empty() {
         return Ok(());
     }
@@ -337,7 +339,7 @@ fn take_over_buckets(context: &mut Context<'_>, entry: &SiteEntry) -> Effect {
 /// The user of a role outlasts the role, and can own buckets. A site that never had the role needs it too.
 fn record_deleted_role(context: &mut Context<'_>, role: &str) -> Effect {
     let name = format!("{USER_PREFIX}{role}");
-    if user::by_name(context.tables, &name).is_none() {
+    if rows::user::by_name(context.tables, &name).is_none() {
         let id = user::add(context, &name).id;
         user_rules::set_restricted(context, id, true)?;
     }
@@ -358,7 +360,7 @@ pub(super) fn revoke_sessions(context: &mut Context<'_>, subject: &Subject, chan
     let name = subject.name.as_str();
     let user = match subject.kind {
         SubjectKind::Key => return access_key::revoke_sessions(context, name),
-        SubjectKind::User => user::by_name(context.tables, name).map(|user| user.id),
+        SubjectKind::User => rows::user::by_name(context.tables, name).map(|user| user.id),
         SubjectKind::Role => rows::get(context.tables, &key::role(name)).map(|row: Role| row.user),
         SubjectKind::Member
         | SubjectKind::Group
@@ -371,7 +373,7 @@ pub(super) fn revoke_sessions(context: &mut Context<'_>, subject: &Subject, chan
     let _ = if changes_status {
         user::set_status(context, user, true)
     } else {
-        role::revoke_sessions(context, user)
+        session::revoke_all(context, user)
     };
 }
 
@@ -382,7 +384,7 @@ pub(super) fn find_user(
     epoch: u64,
 ) -> Result<Option<User>, Problem> {
     let subject = SubjectKind::User.named(name);
-    let found = user::by_name(reader, name);
+    let found = rows::user::by_name(reader, name);
     if let Some(role) = roles::of_user(reader, name) {
         return match roles::referent(reader, &role, epoch) {
             Referent::Present if found.is_some() => Ok(found),
@@ -394,7 +396,7 @@ pub(super) fn find_user(
         return found.map(Some).ok_or_else(|| effect::awaiting(&subject));
     }
 
-    match store::referent(reader, &subject, epoch) {
+    match rows::site::referent(reader, &subject, epoch) {
         Referent::Present => Ok(found),
         Referent::Awaited => Err(effect::awaiting(&subject)),
         Referent::Deleted => Ok(None),
@@ -414,8 +416,8 @@ fn elements(
     for (name, epoch) in fields.elements(prefix) {
         let subject = kind.named(name);
         let is_local = kind == SubjectKind::User && is_local_user(name);
-        let is_in_effect = match store::referent(reader, &subject, epoch) {
-            _ if is_local => user::by_name(reader, name).is_some(),
+        let is_in_effect = match rows::site::referent(reader, &subject, epoch) {
+            _ if is_local => rows::user::by_name(reader, name).is_some(),
             Referent::Present => true,
             Referent::Deleted => false,
             Referent::Awaited => {

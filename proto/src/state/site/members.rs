@@ -14,8 +14,8 @@ use crate::site::membership::{JoinPhase, KEY_PREFIX, PeerProgress, SiteMember, S
 use crate::site::problem::Problem;
 use crate::site::subject::SubjectKind;
 use crate::state::context::Context;
-use crate::state::site::{mirroring, rules, store};
-use crate::state::{access_key, key, remote, rows, switchover, user, user_rules};
+use crate::state::site::{mirroring, rules};
+use crate::state::{access_key, key, remote, rows, session, user, user_rules};
 use crate::stored::Stored;
 use crate::time::TimeMs;
 
@@ -44,22 +44,22 @@ pub(super) fn begin(
         removed_keys: Vec::new(),
         removed_by: String::new(),
     };
-    store::put_membership(context, &membership);
+    rows::site::put_membership(context, &membership);
 
     // Each can need a new user, and a command can create only one. The worker retries them.
     for entry in known {
         let local = LocalState { problem: Some(Problem::NotSetUp), ..LocalState::default() };
-        store::put(context, SiteEntry { local, ..entry.clone() });
+        rows::site::put(context, SiteEntry { local, ..entry.clone() });
     }
 
-    let mut own = store::get_or_new(context.tables, &SubjectKind::Member.named(&member.name));
+    let mut own = rows::site::get_or_new(context.tables, &SubjectKind::Member.named(&member.name));
     if !own.exists() {
         own.create();
     }
     own.local.problem = None;
-    own.write(field::MEMBER, store::stamp(context), member.encode());
+    own.write(field::MEMBER, rows::site::stamp(context), member.encode());
     mirroring::begin(context, &mut own, known);
-    store::put(context, own);
+    rows::site::put(context, own);
     mirroring::refresh(context);
 }
 
@@ -69,7 +69,8 @@ pub(super) fn admit(
     member: &SiteMember,
     encrypted_secret: &[u8],
 ) -> Result<(), Rejection> {
-    let mut entry = store::get_or_new(context.tables, &SubjectKind::Member.named(&member.name));
+    let mut entry =
+        rows::site::get_or_new(context.tables, &SubjectKind::Member.named(&member.name));
     if entry.member().is_some_and(|holder| !holder.is_pending) {
         return Err(Rejection::AlreadyExists);
     }
@@ -78,14 +79,14 @@ pub(super) fn admit(
     if entry.member().is_none_or(|holder| holder.access_key != member.access_key) {
         let pending = SiteMember { is_pending: true, ..member.clone() };
         entry.create();
-        entry.write(field::MEMBER, store::stamp(context), pending.encode());
+        entry.write(field::MEMBER, rows::site::stamp(context), pending.encode());
         put_into_effect(context, entry);
     }
     accept_key(context, &member.access_key, encrypted_secret)
 }
 
 pub(super) fn remove(context: &mut Context<'_>, name: &str) -> Result<(), Rejection> {
-    let entry = store::get(context.tables, &SubjectKind::Member.named(name));
+    let entry = rows::site::get(context.tables, &SubjectKind::Member.named(name));
     let mut entry = entry.filter(SiteEntry::exists).ok_or(Rejection::NoSuchRemote)?;
     entry.delete();
     put_into_effect(context, entry);
@@ -95,7 +96,7 @@ pub(super) fn remove(context: &mut Context<'_>, name: &str) -> Result<(), Reject
 
 pub(super) fn withdraw(context: &mut Context<'_>, name: &str) -> Result<(), Rejection> {
     let is_pending = |entry: &SiteEntry| entry.member().is_some_and(|member| member.is_pending);
-    let entry = store::get(context.tables, &SubjectKind::Member.named(name));
+    let entry = rows::site::get(context.tables, &SubjectKind::Member.named(name));
     let mut entry = entry.filter(is_pending).ok_or(Rejection::NoSuchRemote)?;
     entry.delete();
     put_into_effect(context, entry);
@@ -104,7 +105,7 @@ pub(super) fn withdraw(context: &mut Context<'_>, name: &str) -> Result<(), Reje
 
 /// A remote that an operator has set keeps its address and its token.
 pub(super) fn connect(context: &mut Context<'_>, new: &Remote) -> Result<(), Rejection> {
-    if store::peers(context.tables).iter().all(|peer| peer.name != new.name) {
+    if rows::site::peers(context.tables).iter().all(|peer| peer.name != new.name) {
         return Err(Rejection::NoSuchRemote);
     }
 
@@ -132,9 +133,9 @@ pub(super) fn note_progress(
         agreement: former.agreement,
     });
 
-    let members = store::peers(context.tables);
+    let members = rows::site::peers(context.tables);
     membership.peers.retain(|peer| members.iter().any(|one| one.access_key == peer.access_key));
-    store::put_membership(context, &membership);
+    rows::site::put_membership(context, &membership);
 }
 
 /// The sites have read each other's changes before they compare versions, so the row exists.
@@ -146,17 +147,17 @@ pub(super) fn note_agreement(
 ) {
     if let Some(peer) = membership.peers.iter_mut().find(|peer| peer.access_key == access_key) {
         peer.agreement.clone_from(agreement);
-        store::put_membership(context, &membership);
+        rows::site::put_membership(context, &membership);
     }
 }
 
 pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
-    let Some(membership) = store::membership(context.tables) else { return };
+    let Some(membership) = rows::site::membership(context.tables) else { return };
     let name = entry.subject.name.clone();
     let member = entry.member();
     if name == membership.name {
         if member.is_some_and(|own| own.access_key == membership.access_key) {
-            store::put(context, entry);
+            rows::site::put(context, entry);
             return mirroring::refresh(context);
         }
         return leave(context);
@@ -166,7 +167,7 @@ pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
     delete_keys(context, &name, kept_key);
 
     // The site that has removed it may not have known all tokens.
-    let former = store::get(context.tables, &entry.subject).and_then(|former| former.member());
+    let former = rows::site::get(context.tables, &entry.subject).and_then(|former| former.member());
     let removed = former.filter(|former| !former.is_pending && former.access_key != kept_key);
     let is_removed = removed.is_some();
     if let Some(removed) = removed {
@@ -178,10 +179,10 @@ pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
     entry.local.problem = lacks_key.then_some(Problem::NotSetUp);
 
     // The removed site may have sent versions to this site only. The worker offers them to the others.
-    if is_removed && store::peers(context.tables).iter().any(|peer| peer.name != name) {
+    if is_removed && rows::site::peers(context.tables).iter().any(|peer| peer.name != name) {
         entry.local.problem = Some(Problem::Forwarding);
     }
-    store::put(context, entry);
+    rows::site::put(context, entry);
 
     if let Some(member) = &member {
         set_expiry(context, member);
@@ -193,11 +194,11 @@ pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
 }
 
 fn remember_removal(context: &mut Context<'_>, access_key: String) {
-    let Some(mut membership) = store::membership(context.tables) else { return };
+    let Some(mut membership) = rows::site::membership(context.tables) else { return };
 
     membership.removed_keys.insert(0, access_key);
     membership.removed_keys.truncate(REMOVED_KEYS_MAX);
-    store::put_membership(context, &membership);
+    rows::site::put_membership(context, &membership);
 }
 
 /// The node derives the secret, since `apply` cannot read this site's private key.
@@ -206,12 +207,13 @@ pub(super) fn accept_key(
     id: &str,
     encrypted_secret: &[u8],
 ) -> Result<(), Rejection> {
-    let member = store::peers(context.tables).into_iter().find(|peer| peer.access_key == id);
+    let member = rows::site::peers(context.tables).into_iter().find(|peer| peer.access_key == id);
     let member = member.ok_or(Rejection::NoSuchRemote)?;
-    let mut entry = store::get_or_new(context.tables, &SubjectKind::Member.named(&member.name));
+    let mut entry =
+        rows::site::get_or_new(context.tables, &SubjectKind::Member.named(&member.name));
 
     entry.local.problem = create_key(context, &member, encrypted_secret).err().map(Problem::from);
-    store::put(context, entry);
+    rows::site::put(context, entry);
     set_expiry(context, &member);
     Ok(())
 }
@@ -226,9 +228,10 @@ fn create_key(
     }
 
     let name = format!("{USER_PREFIX}{}", member.name);
-    let user = user::by_name(context.tables, &name).unwrap_or_else(|| user::add(context, &name));
+    let user =
+        rows::user::by_name(context.tables, &name).unwrap_or_else(|| user::add(context, &name));
     // An operator may have narrowed the policy.
-    if !user_rules::of(context.tables, user.id).has_policies() {
+    if !rows::user_rules::of(context.tables, user.id).has_policies() {
         let policy = REMOTE_POLICY.to_owned();
         user_rules::set_grants(context, user.id, |former| UserRules { policy, ..former })?;
     }
@@ -246,7 +249,7 @@ fn create_key(
 
 /// Passes a change of a token on to the pending sites that it has admitted.
 pub(super) fn follow_token(context: &mut Context<'_>, token: &str) {
-    for peer in store::peers(context.tables) {
+    for peer in rows::site::peers(context.tables) {
         if peer.is_pending && peer.token == token {
             set_expiry(context, &peer);
         }
@@ -257,7 +260,7 @@ pub(super) fn follow_token(context: &mut Context<'_>, token: &str) {
 /// have completed its join at a site whose changes have not arrived.
 fn set_expiry(context: &mut Context<'_>, member: &SiteMember) {
     let expires = if member.is_pending {
-        let token = user_rules::access_key(context.tables, &member.token);
+        let token = session::key_with_rules(context.tables, &member.token);
         token.map_or(Some(EXPIRED), |token| token.limits.expires)
     } else {
         None
@@ -269,14 +272,14 @@ fn set_expiry(context: &mut Context<'_>, member: &SiteMember) {
 
 /// All buckets, objects and identities stay.
 fn leave(context: &mut Context<'_>) {
-    let peers = store::peers(context.tables);
-    for mut entry in store::of_kind(context.tables, SubjectKind::Member) {
+    let peers = rows::site::peers(context.tables);
+    for mut entry in rows::site::of_kind(context.tables, SubjectKind::Member) {
         entry.delete();
-        store::put(context, entry);
+        rows::site::put(context, entry);
     }
-    switchover::note_left_sites(context);
+    rows::switchover::note_left_sites(context);
     rules::maintain_all(context);
-    store::delete_all(context);
+    rows::site::delete_all(context);
 
     for peer in &peers {
         delete_keys(context, &peer.name, "");
@@ -303,8 +306,10 @@ fn forget_former_senders(context: &mut Context<'_>) {
 
 /// Deletes the site keys of a remote's user. Its remote tokens stay.
 fn delete_keys(context: &mut Context<'_>, site: &str, kept: &str) {
-    let Some(user) = user::by_name(context.tables, &format!("{USER_PREFIX}{site}")) else { return };
-    for row in access_key::of_user(context.tables, user.id) {
+    let Some(user) = rows::user::by_name(context.tables, &format!("{USER_PREFIX}{site}")) else {
+        return;
+    };
+    for row in rows::access_key::of_user(context.tables, user.id) {
         if row.access_key.starts_with(KEY_PREFIX) && row.access_key != kept {
             erase_key(context, row.access_key);
         }
@@ -313,8 +318,8 @@ fn delete_keys(context: &mut Context<'_>, site: &str, kept: &str) {
 
 /// Tokens replicate, so a removed site could read all secrets with one, or join again.
 fn revoke_tokens(context: &mut Context<'_>) {
-    let Some(user) = user::by_name(context.tables, INVITATION_USER) else { return };
-    for row in access_key::of_user(context.tables, user.id) {
+    let Some(user) = rows::user::by_name(context.tables, INVITATION_USER) else { return };
+    for row in rows::access_key::of_user(context.tables, user.id) {
         // It fails only for a key that does not exist.
         let _ = access_key::delete(context, &row.access_key);
     }
@@ -322,8 +327,8 @@ fn revoke_tokens(context: &mut Context<'_>) {
 
 /// A token must not admit a site to a later set of sites.
 fn delete_tokens(context: &mut Context<'_>) {
-    let Some(user) = user::by_name(context.tables, INVITATION_USER) else { return };
-    for row in access_key::of_user(context.tables, user.id) {
+    let Some(user) = rows::user::by_name(context.tables, INVITATION_USER) else { return };
+    for row in rows::access_key::of_user(context.tables, user.id) {
         erase_key(context, row.access_key);
     }
 }

@@ -7,12 +7,12 @@ use crate::site::entry::SiteEntry;
 use crate::site::field;
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
-use crate::state::site::{accounts, buckets, capture, export, identities, members, store};
-use crate::state::{cluster_status, revision};
+use crate::state::site::{accounts, buckets, capture, export, identities, members};
+use crate::state::{cluster_status, revision, rows};
 
 pub(super) fn merge_entry(context: &mut Context<'_>, incoming: &SiteEntry) {
     let subject = &incoming.subject;
-    let mut entry = store::get_or_new(context.tables, subject);
+    let mut entry = rows::site::get_or_new(context.tables, subject);
     let is_new = entry.epoch == 0;
     let is_in_effect = entry.exists() && entry.local.epoch == entry.epoch;
     let revokes_sessions = is_in_effect && entry.lacks_write(incoming, field::SESSIONS_REVOKED);
@@ -31,7 +31,7 @@ pub(super) fn merge_entry(context: &mut Context<'_>, incoming: &SiteEntry) {
 }
 
 pub(super) fn retry(context: &mut Context<'_>, subject: &Subject) {
-    if let Some(entry) = store::get(context.tables, subject) {
+    if let Some(entry) = rows::site::get(context.tables, subject) {
         put_into_effect(context, entry);
     }
 }
@@ -39,7 +39,7 @@ pub(super) fn retry(context: &mut Context<'_>, subject: &Subject) {
 /// A site that joins again may have been removed before the other sites revoked the subject's sessions.
 fn has_missed_revocation(context: &Context<'_>, entry: &SiteEntry) -> bool {
     cluster_status::get(context.tables).command_level >= MIRROR_LEVEL
-        && store::is_receiving(context.tables)
+        && rows::site::is_receiving(context.tables)
         && entry.is_set(field::SESSIONS_REVOKED)
 }
 
@@ -47,7 +47,7 @@ fn has_missed_revocation(context: &Context<'_>, entry: &SiteEntry) -> bool {
 fn keep_revocations(context: &Context<'_>, entry: &mut SiteEntry) {
     let kind = entry.subject.kind;
     if entry.exists() {
-        let is_receiving = store::is_receiving(context.tables);
+        let is_receiving = rows::site::is_receiving(context.tables);
         let is_revoked = export::was_deleted(context.tables, &entry.subject)
             && (kind != SubjectKind::User || was_deleted_since_join(context, &entry.subject.name));
         if is_receiving && is_revoked {
@@ -63,7 +63,7 @@ fn keep_revocations(context: &Context<'_>, entry: &mut SiteEntry) {
 /// The plan of the join has announced that it creates a user who was deleted earlier.
 fn was_deleted_since_join(context: &Context<'_>, user: &str) -> bool {
     let record = revision::record(context.tables, &Entity::User(user.to_owned()));
-    let joined_at = store::membership(context.tables).map(|row| row.joined_at);
+    let joined_at = rows::site::membership(context.tables).map(|row| row.joined_at);
     record.and_then(|record| record.deleted).zip(joined_at).is_some_and(|(at, joined)| at >= joined)
 }
 
@@ -75,7 +75,7 @@ pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
     }
     if kind == SubjectKind::BlockedAccount {
         entry.local.problem = accounts::apply(context, &entry).err();
-        return store::put(context, entry);
+        return rows::site::put(context, entry);
     }
     if entry.local.epoch == 0 {
         capture::observe(context, &mut entry);
@@ -95,5 +95,5 @@ pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
     let fields = export::fields(context.tables, &entry).filter(|_| entry.local.epoch > 0);
     entry.local.digests = fields.as_ref().map(capture::digests).unwrap_or_default();
     context.touched.insert(entry.subject.clone());
-    store::put(context, entry);
+    rows::site::put(context, entry);
 }

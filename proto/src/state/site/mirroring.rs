@@ -5,9 +5,9 @@
 use crate::site::entry::SiteEntry;
 use crate::site::subject::SubjectKind;
 use crate::site::{field, membership};
-use crate::state::cluster_status;
 use crate::state::context::Context;
-use crate::state::site::{rules, store};
+use crate::state::site::rules;
+use crate::state::{cluster_status, rows};
 
 /// A new site follows the others, and the first one mirrors.
 pub(super) fn begin(context: &Context<'_>, own: &mut SiteEntry, known: &[SiteEntry]) {
@@ -16,15 +16,15 @@ pub(super) fn begin(context: &Context<'_>, own: &mut SiteEntry, known: &[SiteEnt
     if rules::supports_mirroring(context.tables)
         && (known.is_empty() || membership::is_mirroring(&others))
     {
-        own.write(field::MIRRORS, store::stamp(context), field::flag(true));
+        own.write(field::MIRRORS, rows::site::stamp(context), field::flag(true));
     }
 }
 
 pub(super) fn turn_on(context: &mut Context<'_>) {
-    for mut entry in store::of_kind(context.tables, SubjectKind::Member) {
+    for mut entry in rows::site::of_kind(context.tables, SubjectKind::Member) {
         if entry.exists() && !entry.is_set(field::MIRRORS) {
-            entry.write(field::MIRRORS, store::stamp(context), field::flag(true));
-            store::put(context, entry);
+            entry.write(field::MIRRORS, rows::site::stamp(context), field::flag(true));
+            rows::site::put(context, entry);
         }
     }
     refresh(context);
@@ -32,17 +32,17 @@ pub(super) fn turn_on(context: &mut Context<'_>) {
 
 /// Publishes whether this site encrypts all objects, and brings the buckets in line with the flags of all.
 pub(crate) fn refresh(context: &mut Context<'_>) {
-    let Some(site) =
-        store::membership(context.tables).filter(|_| rules::supports_mirroring(context.tables))
+    let Some(site) = rows::site::membership(context.tables)
+        .filter(|_| rules::supports_mirroring(context.tables))
     else {
         return;
     };
 
-    let mut own = store::get_or_new(context.tables, &SubjectKind::Member.named(&site.name));
+    let mut own = rows::site::get_or_new(context.tables, &SubjectKind::Member.named(&site.name));
     let encrypts_all = cluster_status::get(context.tables).exported_ring_key > 0;
     if encrypts_all && own.exists() && !own.is_set(field::ENCRYPTS_ALL) {
-        own.write(field::ENCRYPTS_ALL, store::stamp(context), field::flag(true));
-        store::put(context, own);
+        own.write(field::ENCRYPTS_ALL, rows::site::stamp(context), field::flag(true));
+        rows::site::put(context, own);
     }
 
     rules::maintain_all(context);

@@ -13,10 +13,10 @@ use crate::site::policy::{mentions_user, users};
 use crate::site::problem::Problem;
 use crate::site::subject::SubjectKind;
 use crate::state::key::{self, Prefix};
+use crate::state::rows::site::Referent;
 use crate::state::site::effect::{self, Effect};
-use crate::state::site::store::{self, Referent};
 use crate::state::site::{export, roles};
-use crate::state::{bucket, role, rows, user};
+use crate::state::{role, rows};
 use crate::tables::Reader;
 
 /// The epoch of a name that meant no user, because that user had been deleted.
@@ -29,7 +29,7 @@ pub(super) fn bind(reader: &dyn Reader, policy: &str) -> Vec<u8> {
         let subject = SubjectKind::User.named(&name);
         if let Some(role) = roles::of_user(reader, &name) {
             epochs.insert(name, roles::epoch_of(reader, &role));
-        } else if !is_local_user(&name) && user::by_name(reader, &name).is_some() {
+        } else if !is_local_user(&name) && rows::user::by_name(reader, &name).is_some() {
             epochs.insert(name, export::epoch_of(reader, &subject));
         } else if export::was_deleted(reader, &subject) {
             epochs.insert(name, NOBODY);
@@ -78,14 +78,14 @@ pub(super) fn policy_in_effect(reader: &dyn Reader, entry: &SiteEntry) -> (Strin
         let role = roles::of_user(reader, &name);
         let exists = match &role {
             Some(role) => reader.get(&key::role(&role.name)).is_some(),
-            None => user::by_name(reader, &name).is_some(),
+            None => rows::user::by_name(reader, &name).is_some(),
         };
 
         let subject = role.unwrap_or_else(|| SubjectKind::User.named(&name));
         let referent = match epoch {
             NOBODY => Referent::Deleted,
             _ if subject.kind == SubjectKind::Role => roles::referent(reader, &subject, epoch),
-            _ => store::referent(reader, &subject, epoch),
+            _ => rows::site::referent(reader, &subject, epoch),
         };
         match referent {
             Referent::Deleted if exists => {
@@ -95,7 +95,7 @@ pub(super) fn policy_in_effect(reader: &dyn Reader, entry: &SiteEntry) -> (Strin
             Referent::Awaited => {
                 effect = effect.and(Err(effect::awaiting(&subject)));
                 // The plan of a join has checked that the users of both sides are the same.
-                if exists && !store::is_receiving(reader) {
+                if exists && !rows::site::is_receiving(reader) {
                     namesakes.insert(name);
                 }
             }
@@ -114,7 +114,7 @@ pub(super) fn refuse_inheritance(reader: &dyn Reader, user: &SiteEntry) -> Effec
     }
 
     for row in rows::all::<Bucket>(reader, &key::all(Prefix::Bucket)) {
-        if !mentions_user(&bucket::extras(reader, row.id).policy, name) {
+        if !mentions_user(&rows::bucket::extras(reader, row.id).policy, name) {
             continue;
         }
 
@@ -138,7 +138,7 @@ pub(super) fn refuse_role_inheritance(reader: &dyn Reader, role: &SiteEntry) -> 
     let user = format!("{USER_PREFIX}{name}");
     let had_namesake = role::predecessor(reader, name).is_some();
     for row in rows::all::<Bucket>(reader, &key::all(Prefix::Bucket)) {
-        let named = users::named(&bucket::extras(reader, row.id).policy);
+        let named = users::named(&rows::bucket::extras(reader, row.id).policy);
         if !named.contains(&user) {
             continue;
         }
@@ -157,6 +157,6 @@ pub(super) fn refuse_role_inheritance(reader: &dyn Reader, role: &SiteEntry) -> 
 
 /// None: the bucket is this site's alone.
 pub(super) fn shared_entry(reader: &dyn Reader, row: &Bucket) -> Option<SiteEntry> {
-    let entry = store::get(reader, &SubjectKind::Bucket.named(row.name.as_str()));
+    let entry = rows::site::get(reader, &SubjectKind::Bucket.named(row.name.as_str()));
     entry.filter(SiteEntry::is_shared_here)
 }

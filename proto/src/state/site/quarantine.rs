@@ -11,8 +11,8 @@ use crate::site::problem::QUARANTINE_GROUP;
 use crate::site::register::{self, Register};
 use crate::site::subject::SubjectKind;
 use crate::state::context::Context;
+use crate::state::rows::site::Referent;
 use crate::state::site::effect::Effect;
-use crate::state::site::store::{self, Referent};
 use crate::state::{key, rows, user_rules};
 use crate::tables::Reader;
 
@@ -26,8 +26,10 @@ pub(super) fn lost_groups(reader: &dyn Reader, user: &SiteEntry) -> Vec<String> 
         let is_harmless =
             |entry: SiteEntry| entry.exists() && !has_deny(&entry.value(field::POLICY));
         let is_lost = match field::to_number(&register::resolve(register)) {
-            Some(epoch) => store::referent(reader, &group, epoch) == Referent::Deleted,
-            None => register.has_conflict() && !store::get(reader, &group).is_some_and(is_harmless),
+            Some(epoch) => rows::site::referent(reader, &group, epoch) == Referent::Deleted,
+            None => {
+                register.has_conflict() && !rows::site::get(reader, &group).is_some_and(is_harmless)
+            }
         };
         is_lost.then(|| name.to_owned())
     };

@@ -8,7 +8,7 @@ use crate::site::register::Stamp;
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::key::{self, Prefix};
 use crate::state::rows;
-use crate::state::site::{export, store};
+use crate::state::site::export;
 use crate::tables::Reader;
 
 /// A page ends once its values have this size.
@@ -29,8 +29,8 @@ pub fn answer(reader: &dyn Reader, query: &SiteQuery) -> SiteView {
         index.filter_map(|(_, row_key)| rows::get(reader, &row_key))
     };
     let entries = match query {
-        SiteQuery::Members => store::of_kind(reader, SubjectKind::Member),
-        SiteQuery::Entry { subject } => store::get(reader, subject).into_iter().collect(),
+        SiteQuery::Members => rows::site::of_kind(reader, SubjectKind::Member),
+        SiteQuery::Entry { subject } => rows::site::get(reader, subject).into_iter().collect(),
         SiteQuery::Changes { after, limit } => {
             page(indexed(Prefix::SiteChange, Some(key::site_change(*after))), *limit)
         }
@@ -47,7 +47,7 @@ pub fn answer(reader: &dyn Reader, query: &SiteQuery) -> SiteView {
             page(subjects.filter_map(|subject| preview(reader, subject)), *limit)
         }
     };
-    SiteView { membership: store::membership(reader), entries }
+    SiteView { membership: rows::site::membership(reader), entries }
 }
 
 fn page(entries: impl Iterator<Item = SiteEntry>, limit: usize) -> Vec<SiteEntry> {

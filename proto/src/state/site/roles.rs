@@ -9,8 +9,8 @@ use crate::row::role;
 use crate::site::entry::SiteEntry;
 use crate::site::field;
 use crate::site::subject::{Subject, SubjectKind};
-use crate::state::cluster_status;
-use crate::state::site::store::{self, Referent};
+use crate::state::rows::site::Referent;
+use crate::state::{cluster_status, rows};
 use crate::tables::Reader;
 
 /// Also the epoch of every reference to a role that is deleted or not distinct.
@@ -33,15 +33,15 @@ pub(super) fn is_distinct(entry: &SiteEntry) -> bool {
 
 /// The epoch for a new reference to the local role.
 pub(super) fn epoch_of(reader: &dyn Reader, role: &Subject) -> u64 {
-    let entry = store::get(reader, role).filter(is_distinct);
+    let entry = rows::site::get(reader, role).filter(is_distinct);
     entry.map_or(0, |entry| entry.local.epoch).max(FIRST_EPOCH)
 }
 
 /// The user of a deleted role can own buckets, so it is present until a distinct role replaces it.
 pub(super) fn referent(reader: &dyn Reader, role: &Subject, epoch: u64) -> Referent {
-    let entry = store::get_or_new(reader, role);
+    let entry = rows::site::get_or_new(reader, role);
     if is_distinct(&entry) || epoch > entry.epoch.max(FIRST_EPOCH) {
-        return store::referent(reader, role, epoch);
+        return rows::site::referent(reader, role, epoch);
     }
     Referent::Present
 }

@@ -2,30 +2,26 @@
 //! after every change of the bucket, so the shards never see a configuration without them.
 //! They also say whether the bucket is mirrored, which means that all deletions replicate.
 
-use std::collections::BTreeSet;
-
 use crate::level::MIRROR_LEVEL;
-use crate::rejection::Rejection;
 use crate::row::lifecycle::LifecycleFilter;
-use crate::row::replication::{LINKS_MAX, RULE_PREFIX, Replication, ReplicationRule};
+use crate::row::replication::{RULE_PREFIX, Replication, ReplicationRule};
 use crate::row::rules::BucketRules;
-use crate::row::{Bucket, BucketExtras, BucketPhase, Versioning};
+use crate::row::{Bucket, BucketPhase, Versioning};
 use crate::site::entry::SiteEntry;
 use crate::site::subject::SubjectKind;
 use crate::site::{field, membership};
 use crate::state::context::Context;
-use crate::state::key::{self, Prefix};
-use crate::state::site::{export, store};
-use crate::state::{bucket, cluster_status, rows, switchover};
+use crate::state::site::export;
+use crate::state::{bucket, cluster_status, key, rows, switchover};
 use crate::tables::Reader;
 
 pub(super) fn maintain(context: &mut Context<'_>, entry: &SiteEntry) {
     let Some(row) = export::find_bucket(context.tables, &entry.subject.name) else { return };
     let is_shared = entry.is_shared_here();
 
-    let mut peers = if is_shared { store::peers(context.tables) } else { Vec::new() };
+    let mut peers = if is_shared { rows::site::peers(context.tables) } else { Vec::new() };
     peers.retain(|peer| !peer.is_pending && context.tables.get(&key::remote(&peer.name)).is_some());
-    let current = bucket::extras(context.tables, row.id).replication.rules;
+    let current = rows::bucket::extras(context.tables, row.id).replication.rules;
     let wanted = peers.into_iter().map(|peer| rule(peer.name, &row, &current)).collect();
     replace(context, entry, row, wanted);
 
@@ -35,35 +31,9 @@ pub(super) fn maintain(context: &mut Context<'_>, entry: &SiteEntry) {
 }
 
 pub(super) fn maintain_all(context: &mut Context<'_>) {
-    for entry in store::of_kind(context.tables, SubjectKind::Bucket) {
+    for entry in rows::site::of_kind(context.tables, SubjectKind::Bucket) {
         maintain(context, &entry);
     }
-}
-
-/// Refuses another shared bucket if its rules would exceed the limit. The buckets of other sites are never
-/// refused, since their objects would stay unprotected; the status reports an excess.
-pub(crate) fn check_room(reader: &dyn Reader, bucket: &str) -> Result<(), Rejection> {
-    let entry = store::get(reader, &SubjectKind::Bucket.named(bucket));
-    if entry.is_some_and(|entry| entry.is_excluded()) {
-        return Ok(());
-    }
-    check_room_for_any(reader)
-}
-
-pub(super) fn check_room_for_any(reader: &dyn Reader) -> Result<(), Rejection> {
-    let added = store::peers(reader).iter().filter(|peer| !peer.is_pending).count();
-    if added == 0 {
-        return Ok(());
-    }
-
-    let links_of = |extras: &BucketExtras| {
-        extras.replication.rules.iter().map(ReplicationRule::link).collect::<BTreeSet<_>>().len()
-    };
-    let all: Vec<BucketExtras> = rows::all(reader, &key::all(Prefix::BucketExtras));
-    if all.iter().map(links_of).fold(added, usize::saturating_add) > LINKS_MAX {
-        return Err(Rejection::TooManyLinks);
-    }
-    Ok(())
 }
 
 /// Site rules come last and have the lowest priority, so other rules for the same destination still
@@ -77,7 +47,7 @@ fn replace(
     let mirrored = rules_of(context.tables, entry, row.rules);
     let changes_mirroring = std::mem::replace(&mut row.rules, mirrored) != mirrored;
 
-    let former = bucket::extras(context.tables, row.id).replication;
+    let former = rows::bucket::extras(context.tables, row.id).replication;
     let Replication { mut role, mut rules } = former.clone();
     rules.retain(|rule| !rule.id.starts_with(RULE_PREFIX));
     for rule in &mut rules {
@@ -136,7 +106,7 @@ pub(super) fn supports_mirroring(reader: &dyn Reader) -> bool {
 
 pub(super) fn is_mirroring(reader: &dyn Reader) -> bool {
     supports_mirroring(reader)
-        && membership::is_mirroring(&store::of_kind(reader, SubjectKind::Member))
+        && membership::is_mirroring(&rows::site::of_kind(reader, SubjectKind::Member))
 }
 
 /// The rules of the bucket that belongs to an entry.
@@ -149,7 +119,7 @@ pub(super) fn rules_of(reader: &dyn Reader, entry: &SiteEntry, former: BucketRul
     let is_covered = entry.is_shared_here() && is_mirroring(reader);
     let encrypts = |site: &SiteEntry| site.exists() && site.is_set(field::ENCRYPTS_ALL);
     let is_encrypted =
-        is_covered && store::of_kind(reader, SubjectKind::Member).iter().any(encrypts);
+        is_covered && rows::site::of_kind(reader, SubjectKind::Member).iter().any(encrypts);
 
     BucketRules {
         // With local expiration rules, one site's rules would delete the versions of another.

@@ -12,7 +12,7 @@ use crate::row::{
 };
 use crate::state::context::LogPosition;
 use crate::state::tests::shard::{BACKEND, BUCKET, NODE, SHARD, Shard};
-use crate::state::{apply, dedupe, invariants, key, query, rows, shard};
+use crate::state::{apply, clock, invariants, key, query, rows, shard};
 use crate::tables::Tables;
 use crate::time::TimeMs;
 
@@ -108,7 +108,7 @@ fn a_backend_without_a_row_holds_nothing() {
 fn a_damaged_clock_is_not_the_beginning_of_time() {
     let mut shard = Shard::new(Versioning::Off);
     shard.tables.put(key::clock(), vec![0; 15]);
-    dedupe::clock(&shard.tables);
+    clock::get(&shard.tables);
 }
 
 fn swept(shard: &Shard, round: u32, last: bool) -> Operation {

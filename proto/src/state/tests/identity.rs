@@ -14,7 +14,7 @@ use crate::row::role::{Role, Session};
 use crate::row::share::{Share, ShareSettings, ShareStanding};
 use crate::state::identity::OWN_KEYS_MAX;
 use crate::state::tests::control::Control;
-use crate::state::{revision, role, share, user, user_rules};
+use crate::state::{revision, rows, session, share};
 use crate::time::TimeMs;
 
 impl Control {
@@ -39,7 +39,7 @@ impl Control {
     /// A user with an access key of its name.
     fn add_user(&mut self, name: &str) -> UserId {
         self.accepts(Operation::CreateUser { name: name.into() });
-        let user = user::by_name(&self.tables, name).unwrap().id;
+        let user = rows::user::by_name(&self.tables, name).unwrap().id;
         self.accepts(Operation::CreateAccessKey {
             user,
             access_key: name.into(),
@@ -50,11 +50,11 @@ impl Control {
 
     fn add_role(&mut self, trusted: &str) -> UserId {
         self.accepts(role_trusting(trusted));
-        role::named(&self.tables, None).remove(0).user
+        rows::role::named(&self.tables, None).remove(0).user
     }
 
     fn usable(&self, id: &str) -> Option<AccessKey> {
-        user_rules::access_key(&self.tables, id)
+        session::key_with_rules(&self.tables, id)
     }
 }
 
@@ -259,9 +259,9 @@ fn an_owner_is_deleted_after_a_transfer_and_leaves_nothing_to_a_namesake() {
     });
 
     assert_eq!(["ann", "console"].map(|id| control.usable(id)), [None, None]);
-    assert!(role::named(&control.tables, None).remove(0).trusted_users.is_empty());
-    assert!(user_rules::of(&control.tables, user).is_disabled);
-    assert_eq!(user::for_display(&control.tables, user).unwrap().name, "ann (deleted)");
+    assert!(rows::role::named(&control.tables, None).remove(0).trusted_users.is_empty());
+    assert!(rows::user_rules::of(&control.tables, user).is_disabled);
+    assert_eq!(rows::user::for_display(&control.tables, user).unwrap().name, "ann (deleted)");
     for entity in [Entity::User("ann".into()), Entity::Key("ann".into())] {
         assert!(
             revision::record(&control.tables, &entity).unwrap().deleted.is_some(),

@@ -16,7 +16,7 @@ use crate::row::{BucketPhase, Versioning};
 use crate::state::key::{self, Prefix};
 use crate::state::query::merge::Listing;
 use crate::state::tests::shard::{BUCKET, Shard, USER};
-use crate::state::{invariants, pending_write_back, version};
+use crate::state::{invariants, rows, version};
 use crate::tables::scan;
 use crate::time::TimeMs;
 
@@ -139,7 +139,7 @@ fn move_with(shard: &mut Shard, letter: char, attributes: Attributes) {
 }
 
 fn out_of_band_writes(shard: &Shard) -> u64 {
-    pending_write_back::totals(&shard.tables, BUCKET).out_of_band_writes
+    rows::pending_write_back::totals(&shard.tables, BUCKET).out_of_band_writes
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn the_rows_follow_the_source_only_from_what_was_read() {
     assert_eq!(stale, Response::Rejected(Rejection::Superseded));
 
     assert_eq!((shown(&shard).as_str(), entry(&shard, 'b')), ("nMca", None));
-    let totals = pending_write_back::totals(&shard.tables, BUCKET);
+    let totals = rows::pending_write_back::totals(&shard.tables, BUCKET);
     assert_eq!((totals.versions, totals.delete_markers, totals.first_change), (3, 1, None));
 }
 
@@ -312,7 +312,7 @@ fn unread_locks_protect_and_a_move_keeps_later_changes() {
 
     assert_eq!(object(&shard, 'a').attributes, Attributes { tags, ..Attributes::default() });
     assert_eq!(object(&shard, 'b').attributes, at_source);
-    assert_eq!(pending_write_back::totals(&shard.tables, BUCKET).originals, 0);
+    assert_eq!(rows::pending_write_back::totals(&shard.tables, BUCKET).originals, 0);
 }
 
 #[test]

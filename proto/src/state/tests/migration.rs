@@ -18,7 +18,7 @@ use crate::row::{Bucket, BucketPhase, Versioning};
 use crate::state::key::Prefix;
 use crate::state::tests::control::Control;
 use crate::state::tests::shard::{BUCKET, Shard, USER};
-use crate::state::{bucket, invariants, pending_write_back, user, version};
+use crate::state::{invariants, pending_write_back, rows, version};
 use crate::time::TimeMs;
 
 fn key() -> ObjectKey {
@@ -73,7 +73,7 @@ fn indexed() -> (Control, Bucket, Audit) {
     control.run(Operation::CreateUser { name: "ann".into() });
     let adopt = Operation::AdoptBucket {
         name: BucketName::parse("photos").unwrap(),
-        owner: user::by_name(&control.tables, "ann").unwrap().id,
+        owner: rows::user::by_name(&control.tables, "ann").unwrap().id,
         source_bucket: SourceBucket::default(),
         mode: AdoptionMode::Shared,
     };
@@ -86,7 +86,7 @@ fn indexed() -> (Control, Bucket, Audit) {
     };
     let row = settled(&mut control, migration(row.id, index));
 
-    let audit = bucket::extras(&control.tables, row.id).migration.audit.unwrap();
+    let audit = rows::bucket::extras(&control.tables, row.id).migration.audit.unwrap();
     (control, row, Audit { attempt: 1, ..audit })
 }
 
@@ -97,7 +97,7 @@ fn a_fence_holds_writes_under_a_new_generation() {
 
     let fenced = settled(&mut control, fence.clone());
     assert!(fenced.generation > row.generation);
-    assert!(bucket::extras(&control.tables, row.id).migration.audit.unwrap().holds_writes);
+    assert!(rows::bucket::extras(&control.tables, row.id).migration.audit.unwrap().holds_writes);
 
     assert_eq!(control.run(fence), Response::Rejected(Rejection::Superseded), "a twin's fence");
 }
@@ -184,7 +184,7 @@ fn an_unlisted_object_is_indexed_and_stays_deleted() {
     let mut shard = shard_in(AdoptionMode::Owned);
     assert_eq!(report_unlisted(&mut shard), Response::Done);
     assert_eq!(Fingerprint::of(&head(&shard).unwrap()), Some(hidden()));
-    assert_eq!(pending_write_back::totals(&shard.tables, BUCKET).out_of_band_writes, 0);
+    assert_eq!(rows::pending_write_back::totals(&shard.tables, BUCKET).out_of_band_writes, 0);
 
     shard.apply(shard.delete(key().as_str(), None));
     assert_eq!(report_unlisted(&mut shard), Response::Done);

@@ -14,7 +14,7 @@ use crate::row::{BackendState, BlobState, BucketPhase, Versioning};
 use crate::state::query::scans;
 use crate::state::tests::shard::{BACKEND, BUCKET, NODE, Shard, USER};
 use crate::state::upload::PART_BYTES_MIN;
-use crate::state::{copy, invariants, key, rows, version};
+use crate::state::{copy, invariants, key, rows, upload_parts, version};
 use crate::tables::Reader;
 
 const OTHER: BackendId = BackendId(2);
@@ -145,7 +145,7 @@ fn parts_move_while_their_upload_is_open_and_when_it_is_complete() {
     for parts in [2, u16::try_from(INLINE_PARTS_MAX).unwrap() + 1] {
         let mut shard = shard(Versioning::Off);
         let upload = shard.upload("k", parts);
-        let open = crate::state::upload::parts(&shard.tables, upload);
+        let open = upload_parts::list(&shard.tables, upload);
         let beside = open[1].part.blob.copies[0];
         let moved = shard.moved(beside, OTHER);
         assert!(matches!(shard.complete("k", upload, parts), Response::Put(_)));

@@ -8,9 +8,9 @@ use crate::response::Response;
 use crate::row::audit::Attribution;
 use crate::row::share::{Share, ShareStanding};
 use crate::state::audit::{self, RECORDS_MAX};
+use crate::state::rows;
 use crate::state::share::{self, SHARES_MAX};
 use crate::state::tests::control::Control;
-use crate::state::user_rules;
 use crate::time::TimeMs;
 
 fn about(subject: &str) -> Attribution {
@@ -51,7 +51,7 @@ fn the_latest_records_stay_in_order_when_slots_are_used_again() {
 fn an_account_keeps_its_user_and_never_gets_that_of_another() {
     let mut control = Control::new();
     let ann = enrol(&mut control, "1", "ann").unwrap();
-    assert_eq!(user_rules::of(&control.tables, ann).policy, NO_PERMISSIONS);
+    assert_eq!(rows::user_rules::of(&control.tables, ann).policy, NO_PERMISSIONS);
     assert_eq!(enrol(&mut control, "1", "renamed"), Some(ann));
     assert_eq!(enrol(&mut control, "2", "ann"), None);
 }

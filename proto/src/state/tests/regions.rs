@@ -20,7 +20,7 @@ use crate::object::VersionEntry;
 use crate::object::replication_status::ReplicationStatus;
 use crate::row::link::Lane;
 use crate::row::{BucketPhase, Versioning};
-use crate::state::dedupe;
+use crate::state::clock;
 use crate::state::tests::{Random, run_seeds};
 use crate::time::TimeMs;
 
@@ -161,7 +161,7 @@ impl World {
     /// That breaks its connections, and takes some time.
     fn rollback(&mut self, number: usize) {
         let mut site = self.regions[number].site.clone();
-        site.shard.now = site.shard.now.max(dedupe::clock(&site.shard.tables).0).plus_ms(1000);
+        site.shard.now = site.shard.now.max(clock::get(&site.shard.tables).0).plus_ms(1000);
         site.rollback(&self.copies[number].site);
         self.regions[number] = Region { site, ..self.copies[number].clone() };
         for ((from, to), way) in &mut self.ways {

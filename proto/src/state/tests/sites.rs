@@ -24,7 +24,7 @@ use crate::site::change::SiteChange;
 use crate::site::field;
 use crate::site::problem::Problem;
 use crate::site::subject::SubjectKind;
-use crate::state::{bucket, remote, user_rules};
+use crate::state::{remote, rows};
 
 /// Two sites that share the user `ann` with the key `ANN`, and her bucket `photos`.
 fn pair() -> [Site; 2] {
@@ -69,7 +69,7 @@ fn a_deleted_policy_stays_deleted_and_its_user_restricted() {
     sites[1].set_policy("ann", &allow(&["s3:GetObject", "s3:PutObject"]));
     exchange(&mut sites);
     for site in &sites {
-        let rules = user_rules::of(&site.control.tables, site.user("ann").unwrap());
+        let rules = rows::user_rules::of(&site.control.tables, site.user("ann").unwrap());
         assert!(rules.policy.is_empty() && rules.is_restricted);
         assert_eq!(site.attention()[0].conflicts(), [field::POLICY]);
     }
@@ -98,7 +98,9 @@ fn a_namesake_gets_nothing_that_was_granted_to_the_deleted_user() {
 
     assert_ne!(sites[1].user("bob"), Some(former));
     for site in &sites {
-        assert!(user_rules::of(&site.control.tables, site.user("bob").unwrap()).groups.is_empty());
+        assert!(
+            rows::user_rules::of(&site.control.tables, site.user("bob").unwrap()).groups.is_empty()
+        );
         assert!(!site.can_sign("OLD"));
     }
 }
@@ -186,7 +188,7 @@ fn expiration_rules_replicate_by_option_and_transitions_never() {
         ..LifecycleRule::default()
     };
     let rules_at = |site: &Site| {
-        bucket::extras(&site.control.tables, site.bucket("photos").unwrap().id).lifecycle
+        rows::bucket::extras(&site.control.tables, site.bucket("photos").unwrap().id).lifecycle
     };
     for (site, rule) in sites.iter_mut().zip([rule(Some(30), "cold"), rule(None, "deep")]) {
         let bucket = site.bucket("photos").unwrap().id;

@@ -11,7 +11,7 @@ use vaultaire_cluster::journal::Entry;
 use vaultaire_cluster::journal::handle::Journal;
 use vaultaire_cluster::raft::rebuild::stamp_of;
 use vaultaire_cluster::tables::table::Table;
-use vaultaire_proto::state::dedupe;
+use vaultaire_proto::state::clock;
 use vaultaire_proto::wire::v1::{GroupChanges, HistoryPoint, LogEntry, LogId};
 
 /// How many of Raft's own entries, which have no time, may precede a point in the log.
@@ -26,7 +26,7 @@ pub type Points = Vec<HistoryPoint>;
 pub fn of_table(table: &Table) -> Result<HistoryPoint, Error> {
     let view = table.view();
     let applied = table.meta_of(&view)?.applied.unwrap_or_default();
-    let stamped_at_ms = dedupe::clock(&view).0.0;
+    let stamped_at_ms = clock::get(&view).0.0;
     Ok(HistoryPoint { term: applied.term, index: applied.index, stamped_at_ms })
 }
 

@@ -15,7 +15,7 @@ use vaultaire_cluster::peer::seeds;
 use vaultaire_cluster::tables::Store;
 use vaultaire_cluster::tables::table::Table;
 use vaultaire_proto::row::{BackendRow, ClusterRow, NodePhase, NodeRole, NodeRow};
-use vaultaire_proto::state::{self, backend, dedupe, member};
+use vaultaire_proto::state::{self, backend, clock, member};
 use vaultaire_proto::tables::Reader;
 use vaultaire_proto::{GroupId, NodeId, TimeMs};
 use vaultaire_runtime::config::settings::{NamedBackend, Settings};
@@ -62,7 +62,7 @@ impl FormerCluster {
                      for quorum recovery: recover another node"
                 )));
             }
-            former.changed = former.changed.max(dedupe::clock(&view).0);
+            former.changed = former.changed.max(clock::get(&view).0);
         }
         Ok(Some(former))
     }
@@ -73,7 +73,7 @@ impl FormerCluster {
             cluster: state::cluster(control)?,
             nodes: member::all(control),
             backends: backend::all(control),
-            changed: dedupe::clock(control).0,
+            changed: clock::get(control).0,
         })
     }
 

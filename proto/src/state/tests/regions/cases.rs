@@ -17,7 +17,7 @@ use crate::row::{BackendState, BucketPhase, Versioning};
 use crate::state::key::{self, Prefix};
 use crate::state::tests::regions::site::{NAMES, Site, rule, with_existing};
 use crate::state::tests::shard::BUCKET;
-use crate::state::{link, unsent, version};
+use crate::state::{link, rows, unsent, version};
 use crate::tables::scan;
 use crate::time::TimeMs;
 
@@ -334,7 +334,7 @@ fn the_rows_of_a_removed_rule_go_in_pages_and_their_versions_have_failed() {
     eu.set_rules(Vec::new());
     assert_eq!([(); 3].map(|()| eu.change("us", LinkChange::Purge)), [true, true, false]);
     assert_eq!(
-        (link::of_bucket(&eu.shard.tables, None), count_rows(&eu, Prefix::Unsent)),
+        (rows::link::of_bucket(&eu.shard.tables, None), count_rows(&eu, Prefix::Unsent)),
         (vec![], 0)
     );
     assert_eq!(

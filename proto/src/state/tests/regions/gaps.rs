@@ -8,7 +8,7 @@ use crate::row::Versioning;
 use crate::row::link::{Contact, Lane};
 use crate::row::replication::ReplicationRule;
 use crate::row::tombstone::Removal;
-use crate::state::link;
+use crate::state::rows;
 use crate::state::tests::regions::site::{Site, rule, with_existing};
 use crate::time::TimeMs;
 
@@ -46,7 +46,7 @@ fn a_disabled_rule_keeps_its_backlog_and_counts_what_is_written_meanwhile() {
 fn a_rule_that_was_never_enabled_has_no_link() {
     let mut eu = Site::with_rules("eu", vec![disabled()]);
     eu.put("a");
-    assert_eq!(link::of_bucket(&eu.shard.tables, None), []);
+    assert_eq!(rows::link::of_bucket(&eu.shard.tables, None), []);
 }
 
 #[test]

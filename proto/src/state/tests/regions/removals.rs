@@ -13,7 +13,7 @@ use crate::row::tombstone::RETENTION_MS;
 use crate::row::{BucketPhase, Versioning};
 use crate::state::key::{self, Prefix};
 use crate::state::tests::regions::site::{Site, rule, with_existing};
-use crate::state::{dedupe, link};
+use crate::state::{dedupe, link, rows};
 use crate::tables::scan;
 
 const K: &str = "k";
@@ -247,7 +247,7 @@ fn the_removals_of_a_deleted_bucket_are_purged() {
     while eu.change("us", LinkChange::Purge) {}
 
     assert_eq!(scan(&eu.shard.tables, &key::all(Prefix::Unsent)).count(), 0);
-    assert_eq!(link::of_bucket(&eu.shard.tables, None), []);
+    assert_eq!(rows::link::of_bucket(&eu.shard.tables, None), []);
 }
 
 #[test]

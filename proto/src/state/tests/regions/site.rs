@@ -25,7 +25,7 @@ use crate::row::tombstone::remote_bucket_id;
 use crate::state::query::merge::Listing;
 use crate::state::tests::control::Control;
 use crate::state::tests::shard::{BUCKET, SHARD, Shard, USER};
-use crate::state::{invariants, key, link, remote, rows, tombstone, unsent, version};
+use crate::state::{invariants, key, link, remote, rows, tombstone, version};
 use crate::time::TimeMs;
 
 pub const NAMES: [&str; 3] = ["eu", "us", "ap"];
@@ -244,7 +244,7 @@ impl Site {
                 tombstone::find(tables, BUCKET, &row.key, row.version).and_then(|row| row.mirrored);
             Parcel { lane, row, entry: portable(entry), source, sender, mirrored }
         };
-        let rows = unsent::page(tables, (BUCKET, rule(remote).link()), lane, 0, usize::MAX);
+        let rows = rows::unsent::page(tables, (BUCKET, rule(remote).link()), lane, 0, usize::MAX);
         rows.into_iter().map(parcel).collect()
     }
 

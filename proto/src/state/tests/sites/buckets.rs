@@ -13,7 +13,7 @@ use crate::row::role::Role;
 use crate::site::change::SiteChange;
 use crate::site::field;
 use crate::site::problem::Problem;
-use crate::state::{bucket, role};
+use crate::state::rows;
 
 fn delete(site: &mut Site, name: &str) {
     let bucket = site.bucket(name).unwrap().id;
@@ -100,7 +100,7 @@ fn set_lifecycle(site: &mut Site, name: &str, rule: LifecycleRule) {
 }
 
 fn lifecycle(site: &Site, name: &str) -> Vec<LifecycleRule> {
-    bucket::extras(&site.control.tables, site.bucket(name).unwrap().id).lifecycle
+    rows::bucket::extras(&site.control.tables, site.bucket(name).unwrap().id).lifecycle
 }
 
 fn empty_rule() -> LifecycleRule {
@@ -145,7 +145,7 @@ fn a_transition_keeps_its_filter() {
 fn no_other_rule_withholds_anything_from_a_site() {
     let [mut eu, _] = pair();
     let id = eu.bucket("photos").unwrap().id;
-    let mut replication = bucket::extras(&eu.control.tables, id).replication;
+    let mut replication = rows::bucket::extras(&eu.control.tables, id).replication;
     let partial = ReplicationRule {
         id: "own".into(),
         priority: 1,
@@ -157,7 +157,7 @@ fn no_other_rule_withholds_anything_from_a_site() {
     let change = BucketChange::Replication(replication);
     eu.accepts(Operation::ChangeBucket { bucket: id, change });
 
-    let rules = bucket::extras(&eu.control.tables, id).replication.rules;
+    let rules = rows::bucket::extras(&eu.control.tables, id).replication.rules;
     assert!(rules.len() == 2 && !rules.iter().any(ReplicationRule::withholds));
 }
 
@@ -208,7 +208,7 @@ fn a_recreated_role_inherits_no_id_and_no_bucket_at_any_site() {
     sites[0].accepts(put.clone());
     exchange(&mut sites);
     for (site, former) in sites.iter().zip(former) {
-        assert_ne!(role::named(&site.control.tables, None)[0].user, former);
+        assert_ne!(rows::role::named(&site.control.tables, None)[0].user, former);
         assert!(site.attention().is_empty());
     }
 
@@ -217,6 +217,6 @@ fn a_recreated_role_inherits_no_id_and_no_bucket_at_any_site() {
     sites[0].accepts(delete);
     sites[0].accepts(put.clone());
     exchange(&mut sites);
-    assert!(role::named(&sites[1].control.tables, None).is_empty());
+    assert!(rows::role::named(&sites[1].control.tables, None).is_empty());
     assert_eq!(sites[1].control.run(put), Response::Rejected(Rejection::UserOwnsBuckets));
 }

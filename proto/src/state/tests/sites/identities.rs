@@ -7,7 +7,7 @@ use crate::command::changes::UserRulesChange;
 use crate::command::identity::IdentityChange;
 use crate::site::change::SiteChange;
 use crate::site::problem::Problem;
-use crate::state::user_rules;
+use crate::state::rows;
 
 fn put_group(site: &mut Site, name: &str) {
     let change = UserRulesChange::PutGroup { name: name.into(), policy: allow(&["s3:GetObject"]) };
@@ -21,7 +21,7 @@ fn set_groups(site: &mut Site, user: &str, groups: &[&str]) {
 }
 
 fn groups(site: &Site, user: &str) -> Vec<String> {
-    user_rules::of(&site.control.tables, site.user(user).unwrap()).groups
+    rows::user_rules::of(&site.control.tables, site.user(user).unwrap()).groups
 }
 
 #[test]

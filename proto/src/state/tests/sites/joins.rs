@@ -12,7 +12,7 @@ use crate::site::change::{SiteChange, SiteQuery};
 use crate::site::entry::INVITATION_USER;
 use crate::site::field;
 use crate::site::membership::{SiteMember, TOKEN_OF_UNKNOWN_CREATOR};
-use crate::state::user_rules;
+use crate::state::{rows, session};
 use crate::time::TimeMs;
 
 #[test]
@@ -103,7 +103,7 @@ fn a_restored_site_is_marked_until_a_remote_is_resumed() {
 #[test]
 fn the_key_of_a_pending_site_ends_with_its_token() {
     let is_expired = |site: &Site, id: &str| {
-        user_rules::access_key(&site.control.tables, id)
+        session::key_with_rules(&site.control.tables, id)
             .unwrap()
             .is_expired(TimeMs(site.control.now))
     };
@@ -119,7 +119,7 @@ fn the_key_of_a_pending_site_ends_with_its_token() {
 #[test]
 fn a_join_repeats_the_session_revocations_of_the_other_sites() {
     let revoked_at = |site: &Site, name: &str| {
-        user_rules::of(&site.control.tables, site.user(name).unwrap()).sessions_revoked
+        rows::user_rules::of(&site.control.tables, site.user(name).unwrap()).sessions_revoked
     };
     let [mut eu] = joined(["eu"]);
     let mut us = Site::alone("us");

@@ -12,7 +12,7 @@ use crate::site::change::SiteChange;
 use crate::site::membership::REVIEW_USER;
 use crate::site::problem::{Problem, QUARANTINE_GROUP};
 use crate::site::subject::SubjectKind;
-use crate::state::{bucket, user_rules};
+use crate::state::rows;
 
 fn grant_to(user: &str) -> String {
     let principal = json!({ "AWS": format!("arn:aws:iam:::user/{user}") });
@@ -21,7 +21,7 @@ fn grant_to(user: &str) -> String {
 }
 
 fn policy_of(site: &Site, name: &str) -> String {
-    bucket::extras(&site.control.tables, site.bucket(name).unwrap().id).policy
+    rows::bucket::extras(&site.control.tables, site.bucket(name).unwrap().id).policy
 }
 
 fn problems(site: &Site) -> Vec<Problem> {
@@ -47,7 +47,7 @@ fn set_groups(site: &mut Site, groups: &[&str]) {
 }
 
 fn groups(site: &Site) -> Vec<String> {
-    user_rules::of(&site.control.tables, site.user("ann").unwrap()).groups
+    rows::user_rules::of(&site.control.tables, site.user("ann").unwrap()).groups
 }
 
 /// The sites of `pair`, with the user `bob` and the group `staff`.
@@ -152,7 +152,7 @@ fn a_revocation_that_finds_nothing_wins_over_a_concurrent_grant() {
     exchange(&mut sites);
 
     for site in &sites {
-        let rules = user_rules::of(&site.control.tables, site.user("ann").unwrap());
+        let rules = rows::user_rules::of(&site.control.tables, site.user("ann").unwrap());
         assert!(rules.policy.is_empty() && rules.groups.is_empty() && rules.is_restricted);
         assert!(policy_of(site, "photos").is_empty());
     }

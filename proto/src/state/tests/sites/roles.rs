@@ -9,7 +9,7 @@ use crate::command::changes::BucketChange;
 use crate::level::{EVALUATOR_LEVEL, SITES_LEVEL};
 use crate::object::guards::{Acl, Grant, Grantee, Permission};
 use crate::row::role::Role;
-use crate::state::{bucket, role};
+use crate::state::rows;
 
 const USER: &str = "role/etl";
 
@@ -49,9 +49,9 @@ fn revoke(site: &mut Site) {
 }
 
 fn has_access(site: &Site) -> bool {
-    let Some(role) = role::named(&site.control.tables, None).pop() else { return false };
+    let Some(role) = rows::role::named(&site.control.tables, None).pop() else { return false };
     let row = site.bucket("photos").unwrap();
-    let extras = bucket::extras(&site.control.tables, row.id);
+    let extras = rows::bucket::extras(&site.control.tables, row.id);
     let mut grants = extras.acl.iter().flat_map(|acl| &acl.grants);
 
     row.owner == role.user

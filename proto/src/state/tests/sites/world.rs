@@ -18,7 +18,7 @@ use crate::site::subject::{Subject, SubjectKind};
 use crate::state::key::{self, Prefix};
 use crate::state::site::query;
 use crate::state::tests::control::Control;
-use crate::state::{bucket, rows, user, user_rules};
+use crate::state::{rows, session};
 
 const ALL: usize = usize::MAX;
 const ROUNDS_MAX: usize = 12;
@@ -178,19 +178,19 @@ impl Site {
     }
 
     pub fn user(&self, name: &str) -> Option<UserId> {
-        user::by_name(&self.control.tables, name).map(|user| user.id)
+        rows::user::by_name(&self.control.tables, name).map(|user| user.id)
     }
 
     pub fn bucket(&self, name: &str) -> Option<Bucket> {
-        bucket::by_name(&self.control.tables, &BucketName::parse(name).unwrap())
+        rows::bucket::by_name(&self.control.tables, &BucketName::parse(name).unwrap())
     }
 
     pub fn can_sign(&self, access_key: &str) -> bool {
-        user_rules::access_key(&self.control.tables, access_key).is_some()
+        session::key_with_rules(&self.control.tables, access_key).is_some()
     }
 
     pub fn destinations(&self, name: &str) -> Vec<String> {
-        let extras = bucket::extras(&self.control.tables, self.bucket(name).unwrap().id);
+        let extras = rows::bucket::extras(&self.control.tables, self.bucket(name).unwrap().id);
         extras.replication.rules.into_iter().map(|rule| rule.remote).collect()
     }
 

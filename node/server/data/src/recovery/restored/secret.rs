@@ -11,7 +11,7 @@ use vaultaire_cluster::tables::table::{Table, Work, WorkResult};
 use vaultaire_proto::row::identity::KeyLimits;
 use vaultaire_proto::row::{AccessKey, ClusterStatus, RingKey};
 use vaultaire_proto::state::key::{self, Prefix};
-use vaultaire_proto::state::{cluster_status, dedupe, key_ring, rows};
+use vaultaire_proto::state::{clock, cluster_status, key_ring, rows};
 use vaultaire_proto::tables::{Reader, Tables};
 use vaultaire_runtime::config::settings::Settings;
 use vaultaire_storage::pipeline::encrypt;
@@ -90,7 +90,7 @@ pub async fn replace_keys(control: &Arc<Table>) -> Result<ClusterKeys, Error> {
 
     let number = ring.last().map_or(0, |row| row.number) + 1;
     let encrypted_key = cipher.encrypt_ring_key(number, &encrypt::random());
-    let new = RingKey { number, encrypted_key, created: dedupe::clock(&view).0 };
+    let new = RingKey { number, encrypted_key, created: clock::get(&view).0 };
 
     let work: Work = Box::new(move |tables| {
         ring.iter().for_each(|row| tables.delete(&key::ring_key(row.number)));

@@ -1,6 +1,4 @@
-//! Revokes site tokens, which admit a joining site, when their creator loses access. Join tokens of nodes do the
-//! same.
-//!
+//! Revokes site tokens, which admit a joining site, when their creator loses access. Join tokens of nodes do the same.
 //! A token is an access key. Its description names the creator, because user IDs differ between sites.
 
 use crate::command::Operation;
@@ -11,7 +9,7 @@ use crate::row::audit::Attribution;
 use crate::site::entry::INVITATION_USER;
 use crate::site::membership::TOKEN_OF_UNKNOWN_CREATOR;
 use crate::state::context::Context;
-use crate::state::{access_key, cluster_status, key, rows, user, user_rules};
+use crate::state::{access_key, cluster_status, key, rows};
 
 fn description(creator: &str) -> String {
     format!("site token of {creator}")
@@ -22,15 +20,16 @@ pub(crate) fn note_creator(context: &mut Context<'_>, by: &Attribution, operatio
     let Operation::ChangeIdentity(command) = operation.innermost() else { return };
     let IdentityChange::CreateKey { key: new } = &command.change else { return };
 
-    let is_token = user::get(context.tables, new.user).is_ok_and(|one| one.name == INVITATION_USER);
+    let is_token =
+        rows::user::get(context.tables, new.user).is_ok_and(|one| one.name == INVITATION_USER);
     if !is_token || cluster_status::get(context.tables).command_level < EVALUATOR_LEVEL {
         return;
     }
 
     let Some(creator) = by.assumed_by.or(by.user) else { return };
-    let is_enabled = !user_rules::of(context.tables, creator).is_disabled;
+    let is_enabled = !rows::user_rules::of(context.tables, creator).is_disabled;
 
-    match user::get(context.tables, creator) {
+    match rows::user::get(context.tables, creator) {
         Ok(creator) if is_enabled => {
             rows::update::<AccessKey>(context.tables, key::access_key(&new.access_key), |row| {
                 row.description = description(&creator.name);
@@ -46,9 +45,9 @@ pub(crate) fn revoke_those_of(context: &mut Context<'_>, creator: &str) {
     if cluster_status::get(context.tables).command_level < EVALUATOR_LEVEL {
         return;
     }
-    let Some(holder) = user::by_name(context.tables, INVITATION_USER) else { return };
+    let Some(holder) = rows::user::by_name(context.tables, INVITATION_USER) else { return };
 
-    for row in access_key::of_user(context.tables, holder.id) {
+    for row in rows::access_key::of_user(context.tables, holder.id) {
         // This user may have created a token whose creator is unknown.
         if row.description == description(creator) || row.description == TOKEN_OF_UNKNOWN_CREATOR {
             revoke(context, &row.access_key);

@@ -1,5 +1,5 @@
-//! Reads and writes the rows of site replication: the membership, the replicated entries of identities and buckets,
-//! and the indexes of changed entries and of entries that need attention.
+//! Reads and writes the rows of site replication: the membership, the replicated entries of identities and buckets, and
+//! the indexes of changed entries and of entries that need attention.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -14,49 +14,49 @@ use crate::tables::{Reader, scan};
 
 /// Whether a reference to a group or user can be used here.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Referent {
+pub(crate) enum Referent {
     Present,
     /// Its entry has not arrived, or is not in effect yet.
     Awaited,
     Deleted,
 }
 
-pub(super) fn is_member(reader: &dyn Reader) -> bool {
+pub(crate) fn is_member(reader: &dyn Reader) -> bool {
     reader.get(&key::all(Prefix::SiteMembership)).is_some()
 }
 
-pub(super) fn membership(reader: &dyn Reader) -> Option<SiteMembership> {
+pub(crate) fn membership(reader: &dyn Reader) -> Option<SiteMembership> {
     rows::get(reader, &key::all(Prefix::SiteMembership))
 }
 
-pub(super) fn is_receiving(reader: &dyn Reader) -> bool {
+pub(crate) fn is_receiving(reader: &dyn Reader) -> bool {
     membership(reader).is_some_and(|row| row.phase == JoinPhase::Receiving)
 }
 
-pub(super) fn put_membership(context: &mut Context<'_>, row: &SiteMembership) {
+pub(crate) fn put_membership(context: &mut Context<'_>, row: &SiteMembership) {
     rows::put(context.tables, key::all(Prefix::SiteMembership), row);
 }
 
-pub(super) fn get(reader: &dyn Reader, subject: &Subject) -> Option<SiteEntry> {
+pub(crate) fn get(reader: &dyn Reader, subject: &Subject) -> Option<SiteEntry> {
     rows::get(reader, &key::site_entry(subject))
 }
 
-pub(super) fn get_or_new(reader: &dyn Reader, subject: &Subject) -> SiteEntry {
+pub(crate) fn get_or_new(reader: &dyn Reader, subject: &Subject) -> SiteEntry {
     get(reader, subject).unwrap_or_else(|| SiteEntry::new(subject.clone()))
 }
 
-pub(super) fn of_kind(reader: &dyn Reader, kind: SubjectKind) -> Vec<SiteEntry> {
+pub(crate) fn of_kind(reader: &dyn Reader, kind: SubjectKind) -> Vec<SiteEntry> {
     rows::all(reader, &key::site_entry(&kind.named("")))
 }
 
 /// The other sites, including pending ones.
-pub(super) fn peers(reader: &dyn Reader) -> Vec<SiteMember> {
+pub(crate) fn peers(reader: &dyn Reader) -> Vec<SiteMember> {
     let own = membership(reader).map(|row| row.name).unwrap_or_default();
     let entries = of_kind(reader, SubjectKind::Member);
     entries.iter().filter_map(SiteEntry::member).filter(|member| member.name != own).collect()
 }
 
-pub(super) fn referent(reader: &dyn Reader, subject: &Subject, epoch: u64) -> Referent {
+pub(crate) fn referent(reader: &dyn Reader, subject: &Subject, epoch: u64) -> Referent {
     match get(reader, subject) {
         Some(entry) if entry.epoch > epoch => Referent::Deleted,
         Some(entry) if entry.local.epoch == epoch => Referent::Present,
@@ -66,7 +66,7 @@ pub(super) fn referent(reader: &dyn Reader, subject: &Subject, epoch: u64) -> Re
 
 /// The stamp for a local write. A restore or a new join changes the writer, so that the write is
 /// concurrent with all that this site has forgotten.
-pub(super) fn stamp(context: &Context<'_>) -> Stamp {
+pub(crate) fn stamp(context: &Context<'_>) -> Stamp {
     let row = membership(context.tables);
     let access_key = row.as_ref().map_or("", |row| row.access_key.as_str());
     let writer = xxh3_64(&[access_key.as_bytes(), &context.generation.to_be_bytes()].concat());
@@ -76,7 +76,7 @@ pub(super) fn stamp(context: &Context<'_>) -> Stamp {
 }
 
 /// Stores an entry. If its shared part has changed, the other sites will pull it.
-pub(super) fn put(context: &mut Context<'_>, mut entry: SiteEntry) {
+pub(crate) fn put(context: &mut Context<'_>, mut entry: SiteEntry) {
     let Some(membership) = membership(context.tables) else { return };
     let former = get_or_new(context.tables, &entry.subject);
     let row_key = key::site_entry(&entry.subject);
@@ -103,7 +103,7 @@ pub(super) fn put(context: &mut Context<'_>, mut entry: SiteEntry) {
     rows::put(context.tables, row_key, &entry);
 }
 
-pub(super) fn delete_all(context: &mut Context<'_>) {
+pub(crate) fn delete_all(context: &mut Context<'_>) {
     for prefix in
         [Prefix::SiteMembership, Prefix::SiteEntry, Prefix::SiteChange, Prefix::SiteAttention]
     {

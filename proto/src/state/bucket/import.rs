@@ -1,6 +1,6 @@
-//! Gives a migrated bucket the settings of its source. The policy and the CORS rules follow the source until
-//! a user changes them. Every other setting is imported at most once, and never replaces one that the bucket
-//! has, so a repeated migration does not undo its change or deletion.
+//! Gives a migrated bucket the settings of its source. The policy and the CORS rules follow the source until a user
+//! changes them. Every other setting is imported at most once, and never replaces one that the bucket has, so a
+//! repeated migration does not undo its change or deletion.
 
 use crate::id::BucketId;
 use crate::level::DEFAULT_BACKUPS_LEVEL;
@@ -17,13 +17,13 @@ use crate::state::revision::{self, Event};
 use crate::state::{bucket, cluster_status, rows};
 use crate::tables::Reader;
 
-pub(super) fn apply(
+pub(crate) fn apply(
     context: &mut Context<'_>,
     mut row: Bucket,
     record: &ImportRecord,
     settings: &ImportedSettings,
 ) -> ApplyResult {
-    let mut extras = bucket::extras(context.tables, row.id);
+    let mut extras = rows::bucket::extras(context.tables, row.id);
     let is_adopted = row.rules.adoption.is_some();
     match &extras.import {
         None if !is_adopted => return Err(Rejection::NotAdopted),
@@ -64,8 +64,9 @@ pub(super) fn apply(
 }
 
 /// A deleted bucket keeps only the record of its migration, so that a repeated one does not recreate it.
-pub(super) fn delete_other_extras(context: &mut Context<'_>, id: BucketId) {
-    let import = bucket::extras(context.tables, id).import.filter(|record| record.is_complete);
+pub(crate) fn delete_other_extras(context: &mut Context<'_>, id: BucketId) {
+    let import =
+        rows::bucket::extras(context.tables, id).import.filter(|record| record.is_complete);
 
     if import.is_some()
         && cluster_status::get(context.tables).command_level >= DEFAULT_BACKUPS_LEVEL
@@ -81,7 +82,7 @@ pub(super) fn delete_other_extras(context: &mut Context<'_>, id: BucketId) {
 }
 
 /// Compares only the name of the source bucket, because a server can have several URLs.
-pub(super) fn find(reader: &dyn Reader, source: &str) -> BucketExtras {
+pub(crate) fn find(reader: &dyn Reader, source: &str) -> BucketExtras {
     let all: Vec<BucketExtras> = rows::all(reader, &key::all(Prefix::BucketExtras));
     let import = all
         .into_iter()
@@ -134,7 +135,6 @@ mod tests {
     use crate::command::Operation;
     use crate::command::changes::BucketChange;
     use crate::command::migration::MigrationChange;
-    use crate::id::BucketId;
     use crate::name::BucketName;
     use crate::response::Response;
     use crate::row::import::{marked_cors, marked_policy};
@@ -142,7 +142,7 @@ mod tests {
     use crate::row::source_bucket::SourceBucket;
     use crate::row::{CorsRule, PublicAccessBlock};
     use crate::state::tests::control::Control;
-    use crate::state::{key, rows, user};
+
     use crate::time::TimeMs;
 
     fn settled(control: &mut Control, operation: Operation) -> Response {
@@ -159,13 +159,13 @@ mod tests {
         let name = BucketName::parse("photos").unwrap();
         let adopt = Operation::AdoptBucket {
             name: name.clone(),
-            owner: user::by_name(&control.tables, "ann").unwrap().id,
+            owner: rows::user::by_name(&control.tables, "ann").unwrap().id,
             source_bucket: SourceBucket::default(),
             mode: AdoptionMode::Shared,
         };
 
         settled(&mut control, adopt);
-        let bucket = bucket::by_name(&control.tables, &name).unwrap().id;
+        let bucket = rows::bucket::by_name(&control.tables, &name).unwrap().id;
         (control, bucket)
     }
 
@@ -211,7 +211,7 @@ mod tests {
     }
 
     fn compared(control: &Control, bucket: BucketId) -> Option<TimeMs> {
-        bucket::extras(&control.tables, bucket).import.unwrap().compared
+        rows::bucket::extras(&control.tables, bucket).import.unwrap().compared
     }
 
     #[test]
@@ -219,7 +219,7 @@ mod tests {
         let (mut control, bucket) = adopted();
         for policy in [marked("wide"), marked("narrow"), String::new()] {
             settled(&mut control, import_policy(bucket, &policy, PublicAccessBlock::REMOVED));
-            assert_eq!(bucket::extras(&control.tables, bucket).policy, policy);
+            assert_eq!(rows::bucket::extras(&control.tables, bucket).policy, policy);
         }
     }
 
@@ -231,7 +231,7 @@ mod tests {
         let edited = marked("wide").replace("wide", "edited");
         settled(&mut control, Operation::SetPolicy { bucket, policy: edited.clone() });
         settled(&mut control, import_policy(bucket, "", PublicAccessBlock::REMOVED));
-        assert_eq!(bucket::extras(&control.tables, bucket).policy, edited);
+        assert_eq!(rows::bucket::extras(&control.tables, bucket).policy, edited);
     }
 
     fn cors(origin: &str) -> Vec<CorsRule> {
@@ -247,7 +247,7 @@ mod tests {
         let settings = ImportedSettings { cors, ..settings() };
         let change = BucketChange::Import { record: ImportRecord::default(), settings };
         settled(control, Operation::ChangeBucket { bucket, change });
-        bucket::extras(&control.tables, bucket).cors
+        rows::bucket::extras(&control.tables, bucket).cors
     }
 
     #[test]
@@ -277,7 +277,7 @@ mod tests {
             [(open, false), (PublicAccessBlock::default(), true), (open, true)]
         {
             settled(&mut control, import_policy(bucket, &marked("public"), block));
-            let stored = bucket::extras(&control.tables, bucket).public_access.unwrap();
+            let stored = rows::bucket::extras(&control.tables, bucket).public_access.unwrap();
             assert_eq!(stored.restrict_buckets, restricts);
         }
     }
@@ -316,11 +316,11 @@ mod tests {
     fn a_repeated_import_does_not_restore_a_deleted_policy() {
         let (mut control, bucket) = adopted();
         settled(&mut control, import(bucket, false));
-        assert_eq!(bucket::extras(&control.tables, bucket).policy, "imported");
+        assert_eq!(rows::bucket::extras(&control.tables, bucket).policy, "imported");
 
         settled(&mut control, Operation::SetPolicy { bucket, policy: String::new() });
         settled(&mut control, import(bucket, false));
-        assert_eq!(bucket::extras(&control.tables, bucket).policy, "");
+        assert_eq!(rows::bucket::extras(&control.tables, bucket).policy, "");
     }
 
     #[test]
@@ -329,7 +329,7 @@ mod tests {
         settled(&mut control, Operation::SetPolicy { bucket, policy: "own".into() });
         settled(&mut control, import(bucket, false));
 
-        let extras = bucket::extras(&control.tables, bucket);
+        let extras = rows::bucket::extras(&control.tables, bucket);
         assert_eq!((extras.policy.as_str(), extras.public_access), ("own", None));
         assert_eq!(extras.tags, settings().tags);
     }
@@ -339,17 +339,17 @@ mod tests {
         let (mut control, bucket) = adopted();
         settled(&mut control, import(bucket, false));
         assert_eq!(control.run(import(bucket, true)), Response::Rejected(Rejection::Adopted));
-        assert!(bucket::extras(&control.tables, bucket).lifecycle.is_empty());
+        assert!(rows::bucket::extras(&control.tables, bucket).lifecycle.is_empty());
 
         set_mode(&mut control, bucket, None);
         settled(&mut control, import(bucket, true));
-        let extras = bucket::extras(&control.tables, bucket);
+        let extras = rows::bucket::extras(&control.tables, bucket);
         assert_eq!((extras.lifecycle, extras.quota), (settings().lifecycle, settings().quota));
 
         let change = BucketChange::Lifecycle(Vec::new());
         settled(&mut control, Operation::ChangeBucket { bucket, change });
         settled(&mut control, import(bucket, true));
-        assert!(bucket::extras(&control.tables, bucket).lifecycle.is_empty());
+        assert!(rows::bucket::extras(&control.tables, bucket).lifecycle.is_empty());
     }
 
     #[test]
