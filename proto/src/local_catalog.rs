@@ -15,8 +15,8 @@ use crate::response::Response;
 use crate::row::ClusterRow;
 use crate::state;
 use crate::state::invariants::{self, Violation};
+use crate::state::listing::merge::{self, ListMerge, Listing};
 use crate::state::query;
-use crate::state::query::merge::{self, ListMerge, Listing};
 use crate::tables::{MemTables, Reader};
 use crate::time::{Clock, TimeMs};
 

@@ -13,8 +13,12 @@ pub mod new_object;
 pub mod object;
 pub mod rules;
 pub(crate) mod evaluation;
+pub mod grants;
 mod link_scope;
 pub mod inherited_keys;
+pub mod locks;
+pub mod policy_text;
+pub mod principal;
 
 use tokio::time::Instant;
 use vaultaire_proto::catalog::queries;
@@ -30,8 +34,8 @@ use crate::auth::{self, Identity};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::S3Operation;
-use crate::{acl, alias, functions, limits};
+use crate::operation::{self, S3Operation};
+use crate::{alias, function_request, limits};
 
 /// The permissions that a request needs: actions on its bucket, or on one of the bucket's objects.
 #[derive(Clone, Copy, Debug)]
@@ -80,7 +84,7 @@ impl<'a> Wanted<'a> {
             prefix: None,
             if_match: None,
             existing: Existing::Unread,
-            runs_function: functions::request::runs_function(call),
+            runs_function: function_request::runs_function(call),
         }
     }
 
@@ -158,7 +162,7 @@ async fn admit(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<(), Error>
     if bucket.rules.has_replication
         && let Some(regions) = &ctx.settings.regions
     {
-        if crate::regions::reads_objects(call.operation) {
+        if operation::reads_objects(call.operation) {
             regions.check_current(bucket)?;
         }
         regions.catch_up(bucket).await;
@@ -228,7 +232,7 @@ pub async fn refusal(
 fn ownership_decides(ctx: &Context, bucket: &Bucket, identity: &Identity) -> bool {
     !bucket.has_policy
         && !identity.has_rules()
-        && (identity.user == Some(bucket.owner) || !acl::are_enabled(ctx, bucket))
+        && (identity.user == Some(bucket.owner) || !grants::are_enabled(ctx, bucket))
 }
 
 /// The prefixes that the sender may list: the empty one, or else those that policies name for it.
@@ -257,7 +261,7 @@ pub async fn confirm(
         return Ok(());
     }
 
-    let identity = Box::pin(call.identity.reloaded(ctx)).await?;
+    let identity = Box::pin(call.identity.reloaded(&*ctx.catalog)).await?;
     if identity == call.identity {
         return Ok(());
     }
@@ -275,7 +279,7 @@ pub async fn confirm_after_document(
         return Ok(());
     }
 
-    call.identity = Box::pin(call.identity.reloaded(ctx)).await?;
+    call.identity = Box::pin(call.identity.reloaded(&*ctx.catalog)).await?;
     call.row = None;
     let Some(generation) = call.authorized_generation else { return Ok(()) };
 

@@ -2,7 +2,6 @@
 //! from headers and XML, formats them as S3 does, and tells `access` which actions they allow.
 
 use http::HeaderMap;
-use http::header::HeaderValue;
 use s3s::dto;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::guards::{Acl, Grant, Grantee, Permission};
@@ -10,37 +9,20 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::rules::ObjectOwnership;
 use vaultaire_proto::{Consistency, UserId};
 
+use crate::access::grants::{self, CANNED, GRANTS};
 use crate::access::rules;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::listing;
 
-const CANNED: &str = "x-amz-acl";
 pub const EVERYONE: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
 pub const SIGNERS: &str = "http://acs.amazonaws.com/groups/global/AuthenticatedUsers";
-
-const GRANTS: [(&str, Permission); 5] = [
-    ("x-amz-grant-full-control", Permission::FullControl),
-    ("x-amz-grant-read", Permission::Read),
-    ("x-amz-grant-read-acp", Permission::ReadAcl),
-    ("x-amz-grant-write", Permission::Write),
-    ("x-amz-grant-write-acp", Permission::WriteAcl),
-];
-
-/// The canned ACLs that are accepted while ACLs are disabled, because they change nothing.
-const WITHOUT_EFFECT: [&str; 3] = ["private", "bucket-owner-full-control", "bucket-owner-read"];
 
 /// The owner and the ACL of a new object.
 #[derive(Debug)]
 pub struct NewOwner {
     pub owner: UserId,
     pub acl: Option<Acl>,
-}
-
-/// The bucket's Object Ownership setting, or the cluster's default.
-pub fn ownership(ctx: &Context, bucket: &Bucket) -> ObjectOwnership {
-    bucket.rules.ownership.unwrap_or(ctx.defaults().object_ownership)
 }
 
 pub fn permission_name(permission: Permission) -> &'static str {
@@ -53,18 +35,14 @@ pub fn permission_name(permission: Permission) -> &'static str {
     }
 }
 
-pub fn are_enabled(ctx: &Context, bucket: &Bucket) -> bool {
-    ownership(ctx, bucket) != ObjectOwnership::BucketOwnerEnforced
-}
-
 /// The owner and the ACL of an object that the request writes.
 pub async fn of_new(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<NewOwner, Error> {
-    if !are_enabled(ctx, bucket) {
+    if !grants::are_enabled(ctx, bucket) {
         refuse_effect(&call.headers)?;
         return Ok(NewOwner { owner: bucket.owner, acl: None });
     }
     let gives_all = call.header(CANNED) == Some("bucket-owner-full-control");
-    let owner = match ownership(ctx, bucket) {
+    let owner = match grants::ownership(ctx, bucket) {
         ObjectOwnership::BucketOwnerPreferred if gives_all => bucket.owner,
         _ => call.identity.user.unwrap_or(bucket.owner),
     };
@@ -116,7 +94,7 @@ pub async fn refuse_former_owners(
 
 /// Refuses ACL headers that would be ignored because ACLs are disabled.
 pub fn refuse_effect(headers: &HeaderMap) -> Result<(), Error> {
-    match has_effect(headers) {
+    match grants::has_effect(headers) {
         false => Ok(()),
         true => Err(Error::new(Code::AccessControlListNotSupported)),
     }
@@ -124,15 +102,7 @@ pub fn refuse_effect(headers: &HeaderMap) -> Result<(), Error> {
 
 /// Whether headers name an ACL, even `private`.
 pub fn is_named(headers: &HeaderMap) -> bool {
-    headers.contains_key(CANNED) || has_effect(headers)
-}
-
-/// Whether headers grant a permission that the grantee would not have anyway.
-pub fn has_effect(headers: &HeaderMap) -> bool {
-    let is_idle =
-        |value: &HeaderValue| WITHOUT_EFFECT.iter().any(|name| value.as_bytes() == name.as_bytes());
-    headers.get(CANNED).is_some_and(|value| !is_idle(value))
-        || GRANTS.iter().any(|(name, _)| headers.contains_key(*name))
+    headers.contains_key(CANNED) || grants::has_effect(headers)
 }
 
 /// Refuses a public ACL if the bucket's Block Public Access settings forbid it.
@@ -296,7 +266,7 @@ pub async fn shown(ctx: &Context, acl: &Acl) -> Result<Vec<dto::Grant>, Error> {
             Grantee::Everyone => (&mut groups, group(EVERYONE)),
             Grantee::Signers => (&mut groups, group(SIGNERS)),
             Grantee::User(id) => {
-                let dto::Owner { display_name, id } = listing::owner(ctx, id).await?;
+                let dto::Owner { display_name, id } = owner(ctx, id).await?;
                 let type_ = dto::Type::from_static(dto::Type::CANONICAL_USER);
                 let user = dto::Grantee { display_name, email_address: None, id, type_, uri: None };
                 (&mut users, user)
@@ -308,52 +278,14 @@ pub async fn shown(ctx: &Context, acl: &Acl) -> Result<Vec<dto::Grant>, Error> {
     Ok(groups)
 }
 
-/// The permission that an action needs, and whether it must be in the bucket's ACL or in the object's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Needed {
-    OfBucket(Permission),
-    OfObject(Permission),
-}
-
-/// The ACL permission that an action needs. `None`: no ACL can allow the action.
-pub fn needed(action: &str) -> Option<Needed> {
-    Some(match action {
-        "s3:ListBucket" | "s3:ListBucketVersions" | "s3:ListBucketMultipartUploads" => {
-            Needed::OfBucket(Permission::Read)
-        }
-        "s3:PutObject"
-        | "s3:DeleteObject"
-        | "s3:AbortMultipartUpload"
-        | "s3:ListMultipartUploadParts" => Needed::OfBucket(Permission::Write),
-        "s3:GetBucketAcl" => Needed::OfBucket(Permission::ReadAcl),
-        "s3:PutBucketAcl" => Needed::OfBucket(Permission::WriteAcl),
-        "s3:GetObject" | "s3:GetObjectVersion" => Needed::OfObject(Permission::Read),
-        "s3:GetObjectAcl" | "s3:GetObjectVersionAcl" => Needed::OfObject(Permission::ReadAcl),
-        "s3:PutObjectAcl" | "s3:PutObjectVersionAcl" => Needed::OfObject(Permission::WriteAcl),
-        _ => return None,
+/// A user as S3 shows owners: the id in decimal, and the name.
+pub async fn owner(ctx: &Context, user: UserId) -> Result<dto::Owner, Error> {
+    // Only a name is shown and no access right depends on it, so a stale row will do.
+    let name = queries::user(&*ctx.catalog, Consistency::Stale, user).await?.map(|user| user.name);
+    Ok(dto::Owner {
+        display_name: Some(name.unwrap_or_else(|| user.to_string())),
+        id: Some(user.to_string()),
     })
-}
-
-/// Whether an ACL gives a user a permission.
-pub fn allows(acl: &Acl, user: Option<UserId>, needed: Permission, ignores_public: bool) -> bool {
-    acl.grants.iter().any(|grant| {
-        let is_named = match grant.grantee {
-            Grantee::User(id) => user == Some(id),
-            Grantee::Everyone => !ignores_public,
-            Grantee::Signers => !ignores_public && user.is_some(),
-        };
-        is_named && gives(grant, needed)
-    })
-}
-
-/// Whether an ACL gives a permission to all authenticated users.
-pub fn allows_all_signers(acl: &Acl, needed: Permission) -> bool {
-    let is_public = |grant: &Grant| matches!(grant.grantee, Grantee::Everyone | Grantee::Signers);
-    acl.grants.iter().any(|grant| is_public(grant) && gives(grant, needed))
-}
-
-fn gives(grant: &Grant, needed: Permission) -> bool {
-    grant.permission == needed || grant.permission == Permission::FullControl
 }
 
 #[cfg(test)]
@@ -376,13 +308,14 @@ mod tests {
             ("bucket-owner-full-control", [false; 3], [false; 3], [true; 3]),
         ] {
             let acl = canned_acl(name, ANN, BOB).unwrap();
-            let given =
-                |user| [Read, Write, FullControl].map(|wanted| allows(&acl, user, wanted, false));
+            let given = |user| {
+                [Read, Write, FullControl].map(|wanted| grants::allows(&acl, user, wanted, false))
+            };
             assert_eq!(given(None), everyone, "{name}");
             assert_eq!(given(Some(UserId(3))), signer, "{name}");
             assert_eq!(given(Some(BOB)), bucket_owner, "{name}");
             assert_eq!(given(Some(ANN)), [true; 3], "{name}");
-            assert!(!allows(&acl, None, Read, true), "{name} behind a public access block");
+            assert!(!grants::allows(&acl, None, Read, true), "{name} behind a public access block");
         }
         assert_eq!(canned_acl("open", ANN, BOB).unwrap_err().code(), "InvalidArgument");
     }

@@ -6,9 +6,7 @@
 //! migration is the bucket `owned`, and served from the catalog's rows.
 
 pub mod table;
-pub mod clients;
 pub(crate) mod permissions;
-pub(crate) mod keys;
 mod request;
 mod pinned;
 pub mod cached;
@@ -24,31 +22,30 @@ mod permit;
 pub(crate) mod forwarded;
 pub(crate) mod owned;
 mod versions;
-pub mod errors;
 mod originals;
 
 use std::sync::Arc;
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use http::{HeaderMap, Method, StatusCode};
-use vaultaire_proto::ObjectKey;
+use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::Acl;
-use vaultaire_proto::object::{Version, VersionEntry};
-use vaultaire_proto::row::Bucket;
-use vaultaire_proto::state::pending_write_back;
 use vaultaire_storage::source_bucket::refusal::LOOP;
-use vaultaire_storage::source_bucket::{self, SourceRequest, VIA};
+use vaultaire_storage::source_bucket::{SourceRequest, VIA};
 
-use self::clients::SourceConnection;
 use self::permit::Permit;
 use self::table::Way;
+use crate::access::{self, locks};
 use crate::accesses::AccessKind;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::operation::S3Operation;
-use crate::ops::get_acl;
+use crate::ops::{self, get_acl};
 use crate::reply::Reply;
-use crate::{access, extraction, functions, object_lock, s3};
+use crate::source_connections::SourceConnection;
+use crate::{body_facts, extraction, function_request, functions, source_keys};
 
 /// Whether the request may involve an adopted bucket. Most others skip this module by this cheap test.
 pub fn may_concern(call: &Call) -> bool {
@@ -70,9 +67,9 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         call.row = Some(Box::pin(permit::wait_for_cutover(ctx, row)).await?);
     }
     if let Some(row) = &call.row {
-        keys::check_spelling(ctx, row, access::Wanted::of(&call)).await?;
+        source_keys::check_spelling(ctx, row, access::Wanted::of(&call)).await?;
         let rules = row.rules.keys;
-        keys::normalize(&mut call, rules)?;
+        source_keys::normalize(&mut call, rules)?;
     }
 
     let name = call.bucket_name()?.as_str();
@@ -82,10 +79,10 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         .ok_or_else(|| Error::new(Code::NoSuchBucket).detail("BucketName", name))?;
     match table::way(call.operation) {
         Way::Copy => Box::pin(copy::handle(ctx, call)).await,
-        _ if row.rules.adoption.is_none() => s3::serve_own(ctx, call).await,
-        Way::Here => s3::serve_own(ctx, call).await,
+        _ if row.rules.adoption.is_none() => ops::serve(ctx, call).await,
+        Way::Here => ops::serve(ctx, call).await,
         // A client that asks for a function's result, such as a redaction, must not get the unprocessed object.
-        Way::Read if let Some(name) = call.query.get(functions::request::FUNCTION) => {
+        Way::Read if let Some(name) = call.query.get(function_request::FUNCTION) => {
             let refusal = functions::unknown(name);
             access::bucket(ctx, &mut call).await.and(Err(refusal))
         }
@@ -99,7 +96,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
             if call.operation == S3Operation::PutBucketNotificationConfiguration
                 && !row.rules.is_forwarded() =>
         {
-            s3::serve_own(ctx, call).await
+            ops::serve(ctx, call).await
         }
         Way::Refused(why) => {
             access::bucket(ctx, &mut call).await?;
@@ -111,7 +108,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
 /// `row` is the object's row, if the cluster owns the bucket.
 async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<Reply, Error> {
     let bucket = permissions::to_read(ctx, call).await?;
-    let source_bucket = ctx.source_buckets.of(ctx, &bucket).await?;
+    let source_bucket = ctx.source_connection(&bucket).await?;
     let mut answer = match pinned::read(ctx, call, &bucket, &source_bucket, row).await {
         Ok(answer) => answer,
         Err(error) => {
@@ -142,11 +139,11 @@ async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<R
         versions::describe(call, &bucket, row, reply.headers_mut());
     }
     if call.identity.is_local && Box::pin(may_have_locks(call, &source_bucket, &reply)).await {
-        reply.extensions_mut().insert(object_lock::LocksUnconfirmed);
+        reply.extensions_mut().insert(locks::LocksUnconfirmed);
     }
-    if object_lock::may_need_hiding(call, &bucket, &reply) {
+    if locks::may_need_hiding(call, &bucket, &reply) {
         let existing = access::Existing::Unread;
-        Box::pin(object_lock::hide_unpermitted(ctx, call, &bucket, existing, &mut reply)).await?;
+        Box::pin(locks::hide_unpermitted(ctx, call, &bucket, existing, &mut reply)).await?;
     }
     Ok(reply)
 }
@@ -169,7 +166,7 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     if call.operation == S3Operation::PutObject {
         extraction::check(ctx, &call, &bucket).await?;
     }
-    let source_bucket = ctx.source_buckets.of(ctx, &bucket).await?;
+    let source_bucket = ctx.source_connection(&bucket).await?;
 
     let mut permit = Permit::default();
     if needs_permit_now(&source_bucket, &call)? {
@@ -243,53 +240,7 @@ fn needs_permit_now(source_bucket: &SourceConnection, call: &Call) -> Result<boo
 
 /// Dispatches a write again if the cutover happened before anything was sent or read.
 async fn after_cutover(ctx: &Arc<Context>, call: Call) -> Result<Reply, Error> {
-    s3::dispatch(ctx, Call { row: None, ..call }).await
-}
-
-/// The tags of an object, for a policy with conditions on tags. A missing object has none.
-pub async fn tags(
-    ctx: &Context,
-    bucket: &Bucket,
-    key: &ObjectKey,
-    version: Option<&str>,
-) -> Result<Vec<(String, String)>, Error> {
-    let mut row = None;
-    if !bucket.rules.is_forwarded() {
-        row = versions::selected(ctx, bucket, key, version).await?.and_then(VersionEntry::object);
-        if row.as_ref().is_none_or(pending_write_back::needs_write_back) {
-            return Ok(row.map(|row| row.attributes.tags).unwrap_or_default());
-        }
-    }
-    let version = row.as_ref().and_then(Version::source_id).or(version);
-
-    // A key with `..` may resolve to a path outside the bucket, and has not been checked yet.
-    permissions::other_readings(key.as_str())?;
-    let source_bucket = ctx.source_buckets.of(ctx, bucket).await?;
-    Ok(source_tags(&source_bucket, key, version).await?.0)
-}
-
-/// The tags at the source bucket, with the headers of its response.
-async fn source_tags(
-    source_bucket: &SourceConnection,
-    key: &ObjectKey,
-    version: Option<&str>,
-) -> Result<(Vec<(String, String)>, HeaderMap), Error> {
-    let version = version.map(|id| ("versionId", id));
-    let query = [("tagging", "")].into_iter().chain(version).collect();
-    let request = SourceRequest { key: key.as_str(), query, ..SourceRequest::default() };
-    match source_bucket.send(request).await {
-        Ok(answer) => {
-            let (head, body) = answer.into_parts();
-            let document = source_bucket::whole(body).await.map_err(errors::error)?;
-            Ok((source_bucket::documents::tags(&document).map_err(errors::error)?, head.headers))
-        }
-        Err(error)
-            if error.status() == StatusCode::NOT_FOUND || error.is(Code::MethodNotAllowed) =>
-        {
-            Ok((Vec::new(), HeaderMap::new()))
-        }
-        Err(error) => Err(error),
-    }
+    dispatch(ctx, Call { row: None, ..call }).await
 }
 
 /// Refuses a request that this cluster has sent to a source bucket itself.
@@ -300,4 +251,24 @@ pub fn refuse_loop(ctx: &Context, headers: &HeaderMap) -> Result<(), Error> {
     }
     let message = "The address leads back to this cluster, or to a copy of it.".to_owned();
     Err(Error::foreign(LOOP, StatusCode::BAD_REQUEST, Some(message)))
+}
+
+/// Serves a request from its source bucket, or with the cluster's own operation.
+pub(crate) fn dispatch(ctx: &Arc<Context>, mut call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
+    if !body_facts::applies_to(call.operation) {
+        return route(ctx, call);
+    }
+
+    let work = async move {
+        body_facts::load(ctx, &mut call).await?;
+        route(ctx, call).await
+    };
+    work.boxed()
+}
+
+fn route(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
+    match may_concern(&call) {
+        true => handle(ctx, call).boxed(),
+        false => ops::serve(ctx, call),
+    }
 }

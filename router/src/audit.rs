@@ -10,11 +10,11 @@ use vaultaire_proto::row::audit::Attribution;
 use vaultaire_proto::state::audit::is_routine;
 use vaultaire_proto::{BucketName, Operation as Command};
 
+use crate::access::principal::Principal;
 use crate::access::{Wanted, facts};
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::local;
-use crate::principal::Principal;
+use crate::local_call;
 
 /// The `via` field of audit records for requests from the web console.
 pub const CONSOLE: &str = "console";
@@ -24,7 +24,7 @@ pub async fn of_bucket(ctx: &Context, call: &Call, command: Command) -> Result<C
     let subject = format!("buckets/{}", call.bucket.as_ref().map_or("", BucketName::as_str));
     let attribution = attribution(ctx, call, subject, &command).await?;
 
-    let command = local::with_expected_revision(ctx, call, command).await?;
+    let command = local_call::with_expected_revision(ctx, call, command).await?;
     Ok(command.attributed(attribution))
 }
 

@@ -15,17 +15,16 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::identity::{KeyLimits, LAST_USE_RESOLUTION_MS};
 use vaultaire_proto::row::named_key::NamedKey;
 use vaultaire_proto::row::role::Session;
-use vaultaire_proto::row::share::Share;
+use vaultaire_proto::row::share::{Share, ShareStanding};
 use vaultaire_proto::row::source_bucket::SourceBucket;
 use vaultaire_proto::row::{AccessKey, Bucket, RingKey};
 use vaultaire_proto::site::membership::{PROBE_PREFIX, REMOVED_MESSAGE, probe_refusal};
 use vaultaire_proto::{BucketName, Catalog, CatalogError, Consistency, TimeMs, UserId};
 
-use crate::call::Context;
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::key_usage::KeyUsage;
 use crate::limits;
-use crate::principal::Principal;
 
 /// The header that a temporary key needs.
 pub const TOKEN: &str = "x-amz-security-token";
@@ -110,9 +109,8 @@ impl Identity {
     }
 
     /// A user without any of its keys.
-    pub(crate) async fn of_user(ctx: &Context, user: UserId) -> Result<Self, CatalogError> {
-        let (rules, groups) =
-            queries::user_rules(&*ctx.catalog, Consistency::Linearizable, user).await?;
+    pub(crate) async fn of_user(catalog: &dyn Catalog, user: UserId) -> Result<Self, CatalogError> {
+        let (rules, groups) = queries::user_rules(catalog, Consistency::Linearizable, user).await?;
         Ok(Self {
             user: Some(user),
             policies_changed: rules.policies_changed(&groups),
@@ -122,16 +120,13 @@ impl Identity {
     }
 
     /// The same identity as the catalog has it now.
-    pub(crate) async fn reloaded(&self, ctx: &Context) -> Result<Self, Error> {
+    pub(crate) async fn reloaded(&self, catalog: &dyn Catalog) -> Result<Self, Error> {
         let Some(user) = self.user else { return Ok(self.clone()) };
         let current = if self.access_key.is_empty() {
-            Self::of_user(ctx, user).await?
+            Self::of_user(catalog, user).await?
         } else {
-            let row = queries::access_key(
-                &*ctx.catalog,
-                Consistency::Linearizable,
-                self.access_key.clone(),
-            );
+            let row =
+                queries::access_key(catalog, Consistency::Linearizable, self.access_key.clone());
             let row = row.await?.filter(|row| row.user == user);
             Self::of(row.ok_or_else(|| Error::new(Code::InvalidAccessKeyId))?)
         };
@@ -141,7 +136,7 @@ impl Identity {
     }
 
     /// Checks the session token and the expiry of verified credentials, and records their use.
-    pub fn admit(&self, ctx: &Context, token: Option<&[u8]>) -> Result<(), Error> {
+    pub fn admit(&self, token: Option<&[u8]>, now: TimeMs, usage: &KeyUsage) -> Result<(), Error> {
         let has_right_token = match (&self.session, token) {
             (None, token) => token.is_none(),
             (Some(_), None) => self.is_local,
@@ -151,7 +146,6 @@ impl Identity {
             return Err(Error::new(Code::InvalidToken));
         }
 
-        let now = ctx.clock.wall();
         if self.session.as_ref().is_some_and(|session| session.expires <= now) {
             return Err(Error::new(Code::ExpiredToken));
         }
@@ -164,7 +158,7 @@ impl Identity {
         if is_long_term
             && self.last_used.is_none_or(|at| now.since_ms(at) >= LAST_USE_RESOLUTION_MS)
         {
-            ctx.key_usage.note(&self.access_key, now);
+            usage.note(&self.access_key, now);
         }
         Ok(())
     }
@@ -189,12 +183,6 @@ impl Identity {
     /// Whether a policy can limit this identity in a bucket that its user owns, besides the bucket's own policy.
     pub(crate) fn has_rules(&self) -> bool {
         self.is_restricted() || self.is_narrowed() || self.link.is_some()
-    }
-
-    /// What audit records say about the signer besides its user.
-    pub fn principal(&self, user_name: &str) -> String {
-        let principal = |user| Principal::new(user, user_name.into(), self.session.as_deref());
-        self.user.map(|user| principal(user).in_audit()).unwrap_or_default()
     }
 
     /// The signing user, for operations that anonymous requests may not perform.
@@ -342,4 +330,9 @@ fn to_s3s(error: &Error) -> S3Error {
     let mut out = S3Error::with_message(code, error.message().to_owned());
     out.set_status_code(error.status());
     out
+}
+
+/// The share link that the request uses, unless the bucket's owner has exempted it from the checks on links.
+pub fn guarded_link(identity: &Identity) -> Option<&Share> {
+    identity.link.as_deref().filter(|link| link.standing != ShareStanding::Restored)
 }

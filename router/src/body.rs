@@ -8,6 +8,5 @@ pub mod part_list;
 pub mod refused;
 pub mod rewrite;
 pub mod store;
-pub mod trailers;
 pub mod verify;
 pub mod xml;

@@ -1,5 +1,8 @@
 //! `Call` is one authenticated request as the operations see it. `Context` is the state that all requests share.
 
+pub mod attempt;
+pub mod signing_time;
+
 use std::sync::Arc;
 
 use http::HeaderMap;
@@ -14,26 +17,26 @@ use vaultaire_storage::registry::Registry;
 
 use crate::access_cache::AccessCache;
 use crate::accesses::{Access, AccessKind};
-use crate::adopted::cached::known::KnownObjects;
-use crate::adopted::clients::SourceConnections;
 use crate::auth::{Identity, Secrets};
-use crate::body::outgoing::read_shares::ReadShares;
-use crate::body::trailers::Trailers;
 use crate::config::{Defaults, Settings};
-use crate::encryption::ring::KeyRing;
 use crate::epochs::Epochs;
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::functions::memory::FunctionMemory;
+use crate::function_memory::FunctionMemory;
 use crate::host::ClientAddress;
+use crate::key_ring::KeyRing;
 use crate::key_usage::KeyUsage;
+use crate::known_objects::KnownObjects;
 use crate::limits;
+use crate::lost_copies::LostCopies;
 use crate::operation::S3Operation;
 use crate::promotion::ReadAccount;
 use crate::query::Query;
-use crate::quota::SharingTurn;
-use crate::regions::repairing::LostCopies;
+use crate::quota_turn::SharingTurn;
+use crate::read_shares::ReadShares;
 use crate::request_id::ScopedRequestId;
+use crate::source_connections::{SourceConnection, SourceConnections};
+use crate::trailers::Trailers;
 
 /// The state that all requests share.
 #[derive(Debug)]
@@ -132,6 +135,11 @@ impl Context {
         self.settings.promotions.as_ref()?.account(bucket, key, version)
     }
 
+    /// The connection to the source bucket of an adopted bucket.
+    pub async fn source_connection(&self, bucket: &Bucket) -> Result<Arc<SourceConnection>, Error> {
+        self.source_buckets.of(&*self.catalog, &*self.secrets, bucket).await
+    }
+
     /// The shard that owns an object.
     pub fn shard(&self, bucket: &Bucket, key: &ObjectKey) -> GroupId {
         vaultaire_proto::command::shard_of(bucket.id, key, self.catalog.cluster().shards)
@@ -203,7 +211,7 @@ impl Call {
 
     /// A new ID for one of this request's commands.
     pub fn request_id(&self) -> ScopedRequestId {
-        ScopedRequestId::of(self)
+        attempt::request_id(self)
     }
 
     pub fn take_body(&mut self) -> Body {

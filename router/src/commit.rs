@@ -8,6 +8,7 @@ use vaultaire_proto::command::Target;
 use vaultaire_proto::level::{BUCKET_RULES_LEVEL, RETRY_SCOPE_LEVEL};
 use vaultaire_proto::response::DeleteOutcome;
 use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::source_bucket::AdoptionMode;
 use vaultaire_proto::{Command, Consistency, GroupId, ObjectKey, Operation, Rejection, Response};
 use vaultaire_storage::backoff::Backoff;
 
@@ -16,7 +17,8 @@ use crate::accesses::AccessKind;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::request_id::ScopedRequestId;
-use crate::{adopted, audit, limits, quota, regions, reports};
+use crate::source_errors::changing;
+use crate::{audit, limits, quota, regions, reports};
 
 /// How long a request may wait for the cluster from now on. Called after the body was received, so
 /// that a slow upload does not use up the time.
@@ -114,7 +116,7 @@ pub async fn on_object_by(
     let mut changes = 0;
     while changes < limits::STALE_CONFIG_ATTEMPTS_MAX {
         regions::check_no_switchover(ctx, &bucket, command.wanted.call)?;
-        adopted::owned::check_writable(&bucket)?;
+        check_writable(&bucket)?;
         let target = Target {
             bucket: bucket.id,
             bucket_generation: bucket.generation,
@@ -194,6 +196,15 @@ pub async fn control(
 pub async fn can_store_rules(ctx: &Context) -> Result<bool, Error> {
     let status = queries::cluster_status(&*ctx.catalog, Consistency::Linearizable).await?;
     Ok(status.command_level >= BUCKET_RULES_LEVEL)
+}
+
+/// Refuses a write to an adopted bucket unless the catalog is authoritative for it and no rollback is ending that.
+/// The shard rejects a command that was prepared under another mode than its own.
+pub fn check_writable(bucket: &Bucket) -> Result<(), Error> {
+    match bucket.rules.is_forwarded() || bucket.rules.adoption == Some(AdoptionMode::Closing) {
+        true => Err(changing()),
+        false => Ok(()),
+    }
 }
 
 #[cfg(test)]

@@ -3,20 +3,15 @@
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-
 use vaultaire_proto::policy::network::Network;
 use vaultaire_proto::row::rules::ObjectOwnership;
 use vaultaire_proto::row::{CorsRule, PublicAccessBlock};
 use vaultaire_storage::cache::ReadCache;
 
 use crate::accesses::AccessLog;
-use crate::functions::Functions;
+use crate::interfaces::{Functions, IdentityProviders, Regions, Sites, Webhooks};
 use crate::limits;
-use crate::ops::sts::IdentityProviders;
 use crate::promotion::Promotions;
-use crate::regions::Regions;
-use crate::reports::Webhooks;
-use crate::sites::Sites;
 use crate::targets::BackendSelector;
 
 /// The cluster's defaults for the settings that a bucket does not have, and the trusted proxies.

@@ -1,15 +1,11 @@
 //! The source of CopyObject and UploadPartCopy: finds the version, checks access to it, and streams its bytes.
 
-pub mod spaces;
-
 use std::ops::Range;
 use std::sync::Arc;
 
-use percent_encoding::percent_decode_str;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::parts::PartSelection;
 use vaultaire_proto::row::{Bucket, Versioning};
-use vaultaire_proto::{BucketName, ObjectKey};
 use vaultaire_storage::backend::ByteStream;
 use vaultaire_storage::pipeline::encrypt::MasterKey;
 
@@ -19,26 +15,14 @@ use crate::body::outgoing;
 use crate::body::outgoing::excerpt::Excerpt;
 use crate::call::{Call, Context};
 use crate::condition::{self, Validators};
+use crate::copy_source::{self, SourceName};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::functions::request::FUNCTION;
 use crate::lookup::Manifest;
 use crate::operation::S3Operation;
 use crate::range::{self, RangeSpec};
 use crate::reply::{self, Reply};
-use crate::{archive, encryption, gate, limits, parts, query};
-
-pub const SOURCE: &str = "x-amz-copy-source";
-const VERSION: &str = "?versionId=";
-
-/// The object that `x-amz-copy-source` names.
-#[derive(Debug, PartialEq, Eq)]
-pub struct SourceName {
-    pub bucket: BucketName,
-    pub key: ObjectKey,
-    /// As it was written, since other stores have ids of other forms.
-    pub version: Option<String>,
-}
+use crate::{archive, encryption, limits, parts, query};
 
 /// A source that the user may read.
 #[derive(Debug)]
@@ -50,52 +34,9 @@ pub struct CopySource {
     pub key: Option<MasterKey>,
 }
 
-/// The source that a request names. Ignoring a function would copy what the client wants redacted.
-pub fn source_name(call: &Call) -> Result<SourceName, Error> {
-    if call.query.has(FUNCTION) {
-        return Err(Error::argument(
-            FUNCTION,
-            "does not apply to copies; get the result and put it",
-        ));
-    }
-    parse(source_text(call))
-}
-
-/// Some clients do not escape characters beyond ASCII. A header that is not UTF-8 names no source.
-fn source_text(call: &Call) -> &str {
-    let bytes = call.headers.get(SOURCE).map(|value| value.as_bytes());
-    str::from_utf8(bytes.unwrap_or_default()).unwrap_or_default()
-}
-
-/// Parses `x-amz-copy-source`: `bucket/key`, percent-encoded, with or without a leading slash, then
-/// an optional `?versionId=`.
-pub fn parse(text: &str) -> Result<SourceName, Error> {
-    let malformed = || {
-        Error::with(
-            Code::InvalidArgument,
-            "Copy Source must mention the source bucket and key: sourcebucket/sourcekey",
-        )
-    };
-    let (path, version) = match text.split_once(VERSION) {
-        Some((path, version)) => (path, Some(version)),
-        None => (text, None),
-    };
-    let path = percent_decode_str(path).decode_utf8().map_err(|_| malformed())?;
-    let path = path.strip_prefix('/').unwrap_or(&path);
-    let (bucket, key) = path.split_once('/').ok_or_else(malformed)?;
-    if key.is_empty() {
-        return Err(malformed());
-    }
-    Ok(SourceName {
-        bucket: gate::bucket_name(bucket)?,
-        key: gate::object_key(key)?,
-        version: version.map(|id| percent_decode_str(id).decode_utf8_lossy().into_owned()),
-    })
-}
-
 /// Finds the source, and checks the user's access to it and the request's conditions.
 pub async fn find(ctx: &Context, call: &Call, own: &Bucket) -> Result<CopySource, Error> {
-    let named = source_name(call)?;
+    let named = copy_source::source_name(call)?;
     query::version(named.version.as_deref())?;
     let actions = actions::of(S3Operation::GetObject, named.version.is_some());
     let wanted =
@@ -209,6 +150,7 @@ pub fn check_size(size_bytes: u64) -> Result<(), Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::copy_source::SOURCE;
     use crate::test_support::world::World;
 
     #[test]
@@ -221,7 +163,7 @@ mod tests {
             ("photos/what%3FversionId=x", "what?versionId=x", None),
             ("photos//lead", "/lead", None),
         ] {
-            let named = parse(text).unwrap();
+            let named = copy_source::parse(text).unwrap();
             assert_eq!(
                 (named.bucket.as_str(), named.key.as_str(), named.version.as_deref()),
                 ("photos", key, version),
@@ -229,7 +171,7 @@ mod tests {
             );
         }
         for bad in ["", "photos", "photos/", "/photos"] {
-            assert_eq!(parse(bad).unwrap_err().code(), "InvalidArgument", "{bad}");
+            assert_eq!(copy_source::parse(bad).unwrap_err().code(), "InvalidArgument", "{bad}");
         }
     }
 

@@ -5,9 +5,7 @@
 pub mod context;
 pub mod customer;
 pub mod etag;
-pub mod named;
 pub mod lost_keys;
-pub mod ring;
 
 use http::HeaderMap;
 use http::header::HeaderValue;

@@ -6,29 +6,25 @@
 //! therefore served only if the request names the ETag of this very output, or if the output is the
 //! one that every node gets with a fixed clock and fixed randomness.
 
-pub(crate) mod memory;
-pub mod request;
 mod decoding;
 mod etag;
 
-use std::fmt::Debug;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
-use futures::future::BoxFuture;
 use http::StatusCode;
 use http::header::{
     CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, EXPIRES,
     IF_MODIFIED_SINCE,
 };
+use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::function::{Function, FunctionInput, PLACEMENT};
-use vaultaire_proto::{BucketId, BucketName, Consistency, ObjectKey};
 use vaultaire_storage::pipeline::encrypt::MasterKey;
 
 use crate::access::object::AuthorizedVersion;
@@ -40,11 +36,11 @@ use crate::call::{Call, Context};
 use crate::condition::{self, Validators};
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::function_memory::Reservation;
+use crate::function_request::{FUNCTION, FunctionRequest};
 use crate::functions::decoding::Encoding;
-use crate::functions::memory::Reservation;
-use crate::functions::request::{FUNCTION, FunctionRequest};
+use crate::interfaces::{FunctionFailure, FunctionOutput, Invocation};
 use crate::operation::S3Operation;
-use crate::ops::get_object;
 use crate::reply::{self, Reply};
 use crate::{archive, encryption, headers, http_date, range};
 
@@ -53,48 +49,6 @@ pub const DATA_BYTES_MAX: usize = 64 << 20;
 
 /// How long a request waits for its bucket's share of memory.
 const WAIT_MAX: Duration = Duration::from_secs(5);
-
-/// Runs functions. The node has their modules, and calls the *runner*, the process that executes them.
-pub trait Functions: Send + Sync + Debug {
-    fn run<'call>(
-        &'call self,
-        function: &'call Function,
-        invocation: Invocation,
-    ) -> BoxFuture<'call, Result<Output, Failure>>;
-
-    /// Counts a call that did not reach the runner, because its bucket's share of memory was in use.
-    fn count_busy(&self, bucket: &BucketName, function: &Function);
-}
-
-/// The result of a function.
-#[derive(Debug)]
-pub struct Output {
-    pub bytes: Vec<u8>,
-    /// Whether every node would compute these bytes. `None`: that was not checked.
-    pub is_repeatable: Option<bool>,
-}
-
-/// Why a function has no result.
-#[derive(Debug)]
-pub enum Failure {
-    /// Too many functions are running.
-    Busy,
-    /// This node cannot run the function.
-    Unavailable,
-    /// The function itself failed. The client may see the reason.
-    Failed { reason: String },
-}
-
-pub struct Invocation {
-    pub bucket: BucketId,
-    pub bucket_name: BucketName,
-    pub key: ObjectKey,
-    /// The object's content type. Empty: it has none.
-    pub content_type: String,
-    pub arguments: Vec<String>,
-    pub input: Bytes,
-    pub checks_repeatability: bool,
-}
 
 pub async fn answer(
     ctx: &Arc<Context>,
@@ -142,7 +96,8 @@ pub async fn answer(
     let name = function.name.clone();
     let running = tokio::spawn(async move { (functions.run(&function, invocation).await, room) });
     let (outcome, mut room) = running.await.map_err(|_| Error::new(Code::InternalError))?;
-    let Output { bytes, is_repeatable } = outcome.map_err(|failure| refusal(&name, &failure))?;
+    let FunctionOutput { bytes, is_repeatable } =
+        outcome.map_err(|failure| refusal(&name, &failure))?;
 
     let (result, mut output) = blocking(move || (etag::of_result(inputs, &bytes), bytes)).await?;
     validators.etag = result;
@@ -324,7 +279,7 @@ fn describe(call: &Call, bucket: &Bucket, function: &Function, version: &Version
     }
 
     headers::describe_id(answer.headers_mut(), version, bucket.versioning);
-    get_object::override_headers(&mut answer, call);
+    headers::override_headers(&mut answer, call);
     answer
 }
 
@@ -357,14 +312,14 @@ fn busy() -> Error {
     Error::slow_down("Too many function calls or downloads of results are in progress; try again.")
 }
 
-fn refusal(name: &str, failure: &Failure) -> Error {
+fn refusal(name: &str, failure: &FunctionFailure) -> Error {
     match failure {
-        Failure::Busy => busy(),
-        Failure::Unavailable => Error::with(
+        FunctionFailure::Busy => busy(),
+        FunctionFailure::Unavailable => Error::with(
             Code::ServiceUnavailable,
             format!("This node cannot run function {name}; its log says why."),
         ),
-        Failure::Failed { reason } => Error::with(
+        FunctionFailure::Failed { reason } => Error::with(
             Code::FunctionFailed,
             format!("Function {name} failed: {reason}. The node's log has its standard error."),
         ),

@@ -11,6 +11,8 @@ use vaultaire_proto::object::{Body, Checksum, Version};
 use vaultaire_proto::row::Versioning;
 use vaultaire_proto::{ETag, VersionId};
 
+use crate::call::Call;
+use crate::reply::{self, Reply};
 use crate::{checksum, http_date};
 
 /// The log position of the version, which consistency checkers read.
@@ -130,6 +132,22 @@ fn text(headers: &mut HeaderMap, name: impl IntoHeaderName, value: &str) {
     // Values came in as headers, so they are valid in headers.
     if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
         headers.insert(name, value);
+    }
+}
+
+/// Sets the headers that the query names.
+pub fn override_headers(answer: &mut Reply, call: &Call) {
+    for (query, name) in [
+        ("response-content-type", "content-type"),
+        ("response-content-language", "content-language"),
+        ("response-expires", "expires"),
+        ("response-cache-control", "cache-control"),
+        ("response-content-disposition", "content-disposition"),
+        ("response-content-encoding", "content-encoding"),
+    ] {
+        if let Some(value) = call.query.get(query) {
+            reply::set_header(answer, name, value);
+        }
     }
 }
 

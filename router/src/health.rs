@@ -10,7 +10,6 @@ use crate::gate;
 use crate::host::BaseDomain;
 use crate::query::Query;
 use crate::reply::Reply;
-use crate::service::Readiness;
 
 const MINIO_PREFIX: &str = "/minio/health/";
 
@@ -94,6 +93,27 @@ impl HealthCheck {
             Self::Writable => readiness.writable(),
             Self::Maintenance => readiness.may_stop().await,
         }
+    }
+}
+
+/// Whether this node can serve.
+pub trait Readiness: Send + Sync + std::fmt::Debug {
+    /// Returns the reason why not, in one line.
+    fn ready(&self) -> Result<(), String>;
+
+    /// Whether the node is ready, and also has the writes that other regions took while it was unavailable.
+    fn home(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { self.ready() })
+    }
+
+    /// Whether the node is ready and can also store new objects.
+    fn writable(&self) -> Result<(), String> {
+        self.ready()
+    }
+
+    /// Whether the cluster keeps its quorum if this node stops.
+    fn may_stop(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { Err("this node has no peers".to_owned()) })
     }
 }
 

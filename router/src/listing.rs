@@ -1,12 +1,12 @@
 //! Helpers that all S3 listings share: owners, encoded names and pagination. `proto` decides which entries a page has.
 
 use s3s::dto;
-use vaultaire_proto::catalog::{ListItem, ListPage, queries};
+use vaultaire_proto::catalog::{ListItem, ListPage};
 use vaultaire_proto::object::Version;
-use vaultaire_proto::{Consistency, ObjectKey, TimeMs, UserId};
+use vaultaire_proto::{ObjectKey, TimeMs};
 
 use crate::attributes::url_encode;
-use crate::call::{Call, Context};
+use crate::call::Call;
 use crate::error::Error;
 use crate::{archive, checksum, headers, http_date};
 
@@ -83,16 +83,6 @@ pub fn entries<T>(page: &ListPage<T>) -> impl Iterator<Item = &T> {
     page.items.iter().filter_map(|item| match item {
         ListItem::Entry(entry) => Some(entry),
         ListItem::Prefix(_) => None,
-    })
-}
-
-/// A user as S3 shows owners: the id in decimal, and the name.
-pub async fn owner(ctx: &Context, user: UserId) -> Result<dto::Owner, Error> {
-    // Only a name is shown and no access right depends on it, so a stale row will do.
-    let name = queries::user(&*ctx.catalog, Consistency::Stale, user).await?.map(|user| user.name);
-    Ok(dto::Owner {
-        display_name: Some(name.unwrap_or_else(|| user.to_string())),
-        id: Some(user.to_string()),
     })
 }
 

@@ -14,38 +14,24 @@ use ulid::Ulid;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::level::{AUDIT_LEVEL, REPLACE_METADATA_LEVEL};
 use vaultaire_proto::object::access::source_digest;
-use vaultaire_proto::row::identity::Entity;
 use vaultaire_proto::row::share::Share;
 use vaultaire_proto::row::{Bucket, PublicAccessBlock};
-use vaultaire_proto::{CatalogError, Consistency, ObjectKey, Operation as Command, UserId};
+use vaultaire_proto::{CatalogError, Consistency, ObjectKey, UserId};
 
 use crate::access::links::{self, LinkRefusal};
-use crate::access::{self, Refusal, Wanted, facts};
+use crate::access::{self, Refusal, Wanted, facts, grants};
 use crate::adopted::conditions;
 use crate::auth::Identity;
-use crate::call::{Call, Context};
+use crate::call::Call;
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::host::{ClientAddress, ClientConnection};
+use crate::host::ClientConnection;
 use crate::key_usage::KeyUsage;
+use crate::local_call::{self, OF_CLUSTER};
 use crate::operation::S3Operation;
-use crate::query::{self, Query};
 use crate::reply::Reply;
 use crate::service::S3Service;
-use crate::{gate, limits};
-
-/// The header with the revision that a bucket must still have for a change to be applied.
-pub const IF_REVISION: &str = "x-vaultaire-if-revision";
-
-/// The header with the digest that an object must still have to be deleted, tagged or replaced by a copy.
-pub const IF_SOURCE: &str = "x-vaultaire-if-source";
-
-pub(crate) fn if_source(call: &Call) -> Option<u64> {
-    call.header(IF_SOURCE).filter(|_| call.identity.is_local)?.parse().ok()
-}
-
-/// The header with the ETag that the source of a copy shows.
-pub const SOURCE_ETAG: &str = "x-vaultaire-source-etag";
+use crate::{gate, limits, query};
 
 /// How a deletion can be limited to an object in its present state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,7 +94,7 @@ impl LocalClient {
 
     /// With the permissions that a user has now.
     pub async fn with_permissions_of(self, user: UserId) -> Result<Self, CatalogError> {
-        let identity = Identity::of_user(self.service.context(), user).await?;
+        let identity = Identity::of_user(&*self.service.context().catalog, user).await?;
         Ok(self.acting_as(identity))
     }
 
@@ -117,7 +103,7 @@ impl LocalClient {
     }
 
     pub fn acls_apply(&self, bucket: &Bucket) -> bool {
-        crate::acl::are_enabled(self.service.context(), bucket)
+        grants::are_enabled(self.service.context(), bucket)
     }
 
     /// Whether a public policy takes effect in a bucket with this setting of its own.
@@ -175,7 +161,7 @@ impl LocalClient {
             let bucket = bucket.ok_or_else(|| Error::new(Code::NoSuchBucket))?;
 
             if bucket.rules.is_forwarded() {
-                let source_bucket = ctx.source_buckets.of(ctx, &bucket).await?;
+                let source_bucket = ctx.source_connection(&bucket).await?;
                 return Ok(if conditions::honors_for_deletion(&source_bucket) {
                     DeletionGuard::ETag
                 } else {
@@ -220,7 +206,7 @@ impl LocalClient {
         let began = Instant::now();
         let identity = match &self.identity.link {
             Some(link) => self.confirm_link(link).await?,
-            None => self.identity.reloaded(self.service.context()).await?,
+            None => self.identity.reloaded(&*self.service.context().catalog).await?,
         };
         *self.confirmed.lock() = Some((began, identity.clone()));
         Ok(identity)
@@ -322,7 +308,7 @@ impl LocalClient {
 
     /// A request through a link, from this client's address.
     async fn visit(&self, link: &Share) -> Result<Call, Error> {
-        let creator = Identity::of_user(self.service.context(), link.user).await?;
+        let creator = Identity::of_user(&*self.service.context().catalog, link.user).await?;
         let identity = Identity { link: Some(Arc::new(link.clone())), is_local: true, ..creator };
         Ok(Call { identity, ..self.call() })
     }
@@ -410,34 +396,8 @@ impl LocalClient {
     fn call(&self) -> Call {
         Call {
             headers: self.of_sender.clone(),
-            ..bare_call(self.identity.clone(), self.connection)
+            ..local_call::bare_call(self.identity.clone(), self.connection)
         }
-    }
-}
-
-/// The cluster's own work crosses no network, so policies that demand TLS let it pass.
-pub(crate) const OF_CLUSTER: ClientConnection =
-    ClientConnection { tls_version: Some("1.3"), ip: None };
-
-pub(crate) fn bare_call(identity: Identity, connection: ClientConnection) -> Call {
-    Call {
-        id: String::new(),
-        operation: S3Operation::ListBuckets,
-        bucket: None,
-        key: None,
-        query: Query::default(),
-        headers: HeaderMap::new(),
-        body: Body::empty(),
-        trailers: None,
-        identity,
-        row: None,
-        address: ClientAddress { connection, ..ClientAddress::default() },
-        inherits_tags: false,
-        copy_headers: None,
-        object_facts: None,
-        copied_source: None,
-        authorized_generation: None,
-        ignored_keys: None,
     }
 }
 
@@ -445,20 +405,4 @@ impl fmt::Debug for LocalClient {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_tuple("LocalClient").field(&self.identity.user).finish()
     }
-}
-
-/// Makes a change of a bucket conditional on the revision in [`IF_REVISION`], if a local client sent one.
-pub(crate) async fn with_expected_revision(
-    ctx: &Context,
-    call: &Call,
-    command: Command,
-) -> Result<Command, Error> {
-    let Some(text) = call.header(IF_REVISION).filter(|_| call.identity.is_local) else {
-        return Ok(command);
-    };
-    let revision = text.parse().map_err(|_| Error::argument(IF_REVISION, "must be a number"))?;
-
-    let bucket = access::read(ctx, call.bucket_name()?).await?;
-    let bucket = bucket.ok_or_else(|| Error::new(Code::NoSuchBucket))?;
-    Ok(command.if_revision(Entity::Bucket(bucket.id), revision))
 }

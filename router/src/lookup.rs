@@ -9,7 +9,7 @@ use vaultaire_proto::{BucketId, CatalogError, Consistency, ObjectKey, UploadId, 
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::{adopted, http_date};
+use crate::{http_date, source_errors};
 
 /// Whether the parts of a large multipart object are needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ pub fn object_of(
     match (found?.map(|entry| *entry), selector) {
         // A migration has returned the object to its source bucket since `adopted` examined it.
         (Some(VersionEntry::Object(version)), _) if version.is_original() => {
-            Err(adopted::permissions::changing())
+            Err(source_errors::changing())
         }
         (Some(VersionEntry::Object(version)), _) => Ok(version),
         (None, None) => Err(Error::new(Code::NoSuchKey).detail("Key", key.as_str())),

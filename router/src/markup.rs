@@ -1,5 +1,9 @@
 //! Writes XML by hand, for responses whose shape s3s's serializer cannot produce.
 
+use s3s::xml::{DeError, DeResult, Deserializer};
+
+use crate::limits;
+
 /// The XML namespace of S3's responses.
 pub const NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
 
@@ -84,4 +88,14 @@ impl Default for Markup {
     fn default() -> Self {
         Self::new()
     }
+}
+
+/// Skips the content of the current element, for documents that s3s has no fitting type for.
+pub fn skip_element(xml: &mut Deserializer<'_>) -> DeResult {
+    skip_levels(xml, limits::XML_SKIPPED_DEPTH_MAX)
+}
+
+fn skip_levels(xml: &mut Deserializer<'_>, levels: u8) -> DeResult {
+    let levels = levels.checked_sub(1).ok_or(DeError::UnexpectedStart)?;
+    xml.for_each_element(|xml, _| skip_levels(xml, levels))
 }

@@ -18,10 +18,10 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 use http::header::ETAG;
+use tokio::time::sleep;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::migration::{Occasion, OriginalChange};
 use vaultaire_proto::level::FENCED_CUTOVER_LEVEL;
-use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::migration::{self, Fingerprint, PendingWriteBack};
@@ -34,12 +34,11 @@ use vaultaire_storage::source_bucket::refusal::SourceError;
 use vaultaire_storage::source_bucket::tags::Original;
 use vaultaire_storage::source_bucket::{SourceClient, key_probe, listing};
 
-use crate::adopted::clients::SourceConnection;
-use crate::adopted::{forwarded, permissions};
 use crate::call::Context;
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::{commit, request_id};
+use crate::source_connections::SourceConnection;
+use crate::{commit, key_readings, limits, request_id, source_objects};
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -85,11 +84,7 @@ impl Observation {
 
 impl MigratingBucket {
     pub(crate) async fn open(ctx: &Arc<Context>, row: Bucket) -> Result<Self, Error> {
-        Ok(Self {
-            source_bucket: ctx.source_buckets.of(ctx, &row).await?,
-            ctx: Arc::clone(ctx),
-            row,
-        })
+        Ok(Self { source_bucket: ctx.source_connection(&row).await?, ctx: Arc::clone(ctx), row })
     }
 
     pub fn client(&self) -> &SourceClient {
@@ -175,7 +170,7 @@ impl MigratingBucket {
 
     /// Updates the rows of a key that a node may have written. False: other writes were faster each time.
     pub async fn follow_write(&self, key: &ObjectKey) -> Result<bool, Error> {
-        forwarded::note_key(self, &self.row.rules.keys.normalize(key), None, None).await
+        note_key(self, &self.row.rules.keys.normalize(key), None, None).await
     }
 
     /// False: the key or the bucket has changed meanwhile, or it is too early.
@@ -204,7 +199,7 @@ impl MigratingBucket {
 
     /// Refuses a key that a proxy may take for the bucket itself, or for something outside it.
     fn original<'a>(&'a self, key: &'a ObjectKey) -> Result<Original<'a>, Error> {
-        permissions::other_readings(key.as_str())?;
+        key_readings::other_readings(key.as_str())?;
         Ok(Original { client: self.client(), key: key.as_str(), version: None })
     }
 }
@@ -245,7 +240,7 @@ pub(crate) async fn head(
     bucket: BucketId,
     key: &ObjectKey,
 ) -> Result<Option<Version>, Error> {
-    Ok(entry(ctx, bucket, key, None).await?.and_then(VersionEntry::object))
+    Ok(source_objects::entry(ctx, bucket, key, None).await?.and_then(VersionEntry::object))
 }
 
 /// Whether no request may change the source bucket after the cutover. That holds for versioned buckets and for those
@@ -253,16 +248,6 @@ pub(crate) async fn head(
 pub fn keeps_source_unchanged(bucket: &Bucket, extras: &BucketExtras) -> bool {
     bucket.versioning != Versioning::Off
         || extras.migration.terms.keeps_originals && extras.import.is_some()
-}
-
-/// The selected entry of a key or its newest one, without the parts of a large object.
-pub(crate) async fn entry(
-    ctx: &Context,
-    bucket: BucketId,
-    key: &ObjectKey,
-    selector: Option<VersionSelector>,
-) -> Result<Option<VersionEntry>, Error> {
-    Ok(queries::version_without_parts(&*ctx.catalog, FRESH, bucket, key.clone(), selector).await?)
 }
 
 pub(crate) async fn pending_write_back(
@@ -274,4 +259,65 @@ pub(crate) async fn pending_write_back(
     let mut page =
         queries::pending_write_backs(&*ctx.catalog, FRESH, shard, bucket.id, from, 1).await?;
     Ok(page.pop().filter(|row| row.key == *key))
+}
+
+/// An attempt fails if another write of the key gets its row first.
+const NOTE_ATTEMPTS_MAX: u32 = 16;
+
+/// Records the write of one key. Returns false if it must not be acknowledged, as when the key was changed in the
+/// cluster meanwhile.
+pub async fn note_key(
+    bucket: &MigratingBucket,
+    key: &ObjectKey,
+    etag: Option<ETag>,
+    version: Option<&str>,
+) -> Result<bool, Error> {
+    if bucket.is_versioned() {
+        // A bucket that does not normalize keys does not know which spelling the source bucket has written.
+        let other = KeyRules::ALL.normalize(key);
+        return Ok(Box::pin(bucket.follow_versions(key, version)).await?
+            && (other == *key || Box::pin(bucket.follow_versions(&other, version)).await?));
+    }
+
+    let mut counts = false;
+    for attempt in 1..=NOTE_ATTEMPTS_MAX {
+        let observation = bucket.look(key).await?;
+        if counts && observation.is_explained() {
+            break;
+        }
+        if !bucket.commit_observation(&observation, Occasion::Forwarded { etag }).await? {
+            sleep(limits::BACKOFF_FIRST * attempt).await;
+            continue;
+        }
+        // The row of an object that is still at the source bucket follows the source bucket, even if its tags were
+        // changed here.
+        counts |= observation.pending_write_back.is_none()
+            || observation.head.as_ref().is_some_and(|head| head.is_original());
+        // A deletion leaves nothing that a compare-and-set could see, so a new row needs a second look.
+        if observation.pending_write_back.is_some()
+            || observation.head.is_some()
+            || observation.found.is_none()
+        {
+            break;
+        }
+    }
+    // Once the migration is finishing, no new row may refer to an object in the source bucket.
+    Ok(counts
+        && !matches!(
+            bucket.mode_now().await?,
+            None | Some(AdoptionMode::Finishing | AdoptionMode::Finished)
+        ))
+}
+
+/// Indexes the key's unlisted object in a migrating bucket, if it has one.
+pub async fn discover(
+    ctx: &Arc<Context>,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    version: Option<&str>,
+) -> Result<(), Error> {
+    if !bucket.rules.adoption.is_some_and(AdoptionMode::tracks_source) {
+        return Ok(());
+    }
+    MigratingBucket::open(ctx, bucket.clone()).await?.discover(key, version).await
 }

@@ -12,7 +12,7 @@ use vaultaire_proto::object::guards::{Encryption, Guards};
 use vaultaire_proto::object::{Attributes, Blob};
 use vaultaire_proto::row::{Bucket, Upload};
 use vaultaire_proto::{Consistency, ETag, ObjectKey, TimeMs};
-use vaultaire_storage::backend::BlobAttributes;
+use vaultaire_storage::backend::{BlobAttributes, BlobAttributes as CopyAttributes};
 use vaultaire_storage::envelope::{Envelope, WriteKind};
 use vaultaire_storage::pipeline::encrypt::{self, MasterKey};
 
@@ -21,8 +21,7 @@ use crate::call::{Call, Context};
 use crate::encryption::{self, ALGORITHM, KMS_KEY, NewEncryption};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::local::SOURCE_ETAG;
-use crate::ops::put_object::describe_copy;
+use crate::local_call::SOURCE_ETAG;
 use crate::{attributes, object_lock};
 
 /// Where a new version comes from.
@@ -460,6 +459,24 @@ fn customer_key_needed() -> Error {
 fn names_encryption(call: &Call) -> bool {
     let names = [encryption::ALGORITHM, encryption::customer::OF_OBJECT.key];
     names.iter().any(|name| call.headers.contains_key(*name))
+}
+
+/// The label that a backend stores with a copy, so that the object can be salvaged if its metadata is lost.
+pub fn describe_copy(
+    bucket: &Bucket,
+    key: &ObjectKey,
+    attributes: &Attributes,
+    size_bytes: Option<u64>,
+) -> CopyAttributes {
+    CopyAttributes {
+        bucket: bucket.name.as_str().to_owned(),
+        key: key.as_str().to_owned(),
+        version: String::new(),
+        size_bytes,
+        content_type: attributes.headers.content_type.clone(),
+        encrypted_name: None,
+        envelope: None,
+    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! The supported S3 operations, under S3's names.
 
+use std::fmt::Debug;
+
 macro_rules! operations {
     ($($name:ident,)*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -48,4 +50,22 @@ impl S3Operation {
     pub fn is_read(self) -> bool {
         ["Get", "Head", "List"].iter().any(|verb| self.name().starts_with(verb))
     }
+}
+
+/// Whether a request would show a client an outdated object. Writes and settings stay available, and so does
+/// the list of versions: they may be needed to remove the cause of the lag.
+pub fn reads_objects(operation: S3Operation) -> bool {
+    matches!(
+        operation,
+        S3Operation::GetObject
+            | S3Operation::HeadObject
+            | S3Operation::GetObjectAttributes
+            | S3Operation::GetObjectTagging
+            | S3Operation::GetObjectLegalHold
+            | S3Operation::GetObjectRetention
+            | S3Operation::ListObjects
+            | S3Operation::ListObjectsV2
+            | S3Operation::CopyObject
+            | S3Operation::UploadPartCopy
+    )
 }

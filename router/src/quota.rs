@@ -1,9 +1,8 @@
 //! Redistributes a quota among the shards when a write does not fit. Each shard holds a share of the quota, and refuses
 //! a write that exceeds the rest of its share, although others may have plenty. A *round* is one redistribution.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
-use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::quota::{self, NeededRoom, Room};
@@ -13,15 +12,7 @@ use vaultaire_proto::{BucketId, Catalog, CatalogError, ObjectKey, Rejection};
 use crate::access::rules;
 use crate::call::Context;
 use crate::error::Error;
-
-/// Lets only one request of this node redistribute quotas at a time. Concurrent rounds would only take back
-/// the room that the first one has assigned.
-#[derive(Debug, Default)]
-pub struct SharingTurn {
-    /// The write for which the last round found no room.
-    turn: Mutex<Option<(BucketId, NeededRoom)>>,
-    rounds: AtomicU64,
-}
+use crate::quota_turn::SharingTurn;
 
 /// Gets the key's shard a larger share. The write must then be repeated, since another write may have
 /// used the room.

@@ -5,18 +5,16 @@
 pub mod repairing;
 pub mod owner_permissions;
 
-use std::fmt::Debug;
-
-use async_trait::async_trait;
 use http::HeaderMap;
 use http::header::{HeaderName, HeaderValue};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::replication_status::ReplicationStatus;
-use vaultaire_proto::row::replication::{self, RecoveryPoint, ReplicationRule};
+use vaultaire_proto::row::replication::{self, RULE_PREFIX, RecoveryPoint};
 use vaultaire_proto::row::{Bucket, Versioning};
-use vaultaire_proto::{BucketId, Catalog, CatalogError, Consistency, LinkId, shard_commands};
+use vaultaire_proto::{BucketId, Catalog, CatalogError, Consistency, shard_commands};
 
+use crate::access::rules;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::http_date;
@@ -24,28 +22,6 @@ use crate::operation::S3Operation;
 
 const STATUS: HeaderName = HeaderName::from_static("x-amz-replication-status");
 const RECOVERY_POINT: HeaderName = HeaderName::from_static("x-vaultaire-replicated-until");
-
-/// The interface through which requests reach other regions.
-#[async_trait]
-pub trait Regions: Send + Sync + Debug {
-    /// Asks the destinations of new rules whether they accept the replicas. The destinations in `of_owner` must
-    /// also allow the bucket's owner to write there.
-    async fn check_rules(
-        &self,
-        bucket: &Bucket,
-        rules: &[ReplicationRule],
-        of_owner: &[LinkId],
-    ) -> Result<(), Error>;
-
-    /// Refuses to read a bucket that still lacks writes from another region, although clients have failed back.
-    fn check_current(&self, bucket: &Bucket) -> Result<(), Error>;
-
-    /// While clients return to this region, waits for what they have written to the bucket in others.
-    async fn catch_up(&self, bucket: &Bucket);
-
-    /// The time since the last client request to a replicated bucket, or `u64::MAX` without any.
-    fn idle_ms(&self) -> u64;
-}
 
 /// Sets `x-amz-replication-status`.
 pub fn describe(headers: &mut HeaderMap, version: &Version) {
@@ -94,24 +70,6 @@ pub async fn describe_recovery_point(
     Ok(())
 }
 
-/// Whether a request would show a client an outdated object. Writes and settings stay available, and so does
-/// the list of versions: they may be needed to remove the cause of the lag.
-pub fn reads_objects(operation: S3Operation) -> bool {
-    matches!(
-        operation,
-        S3Operation::GetObject
-            | S3Operation::HeadObject
-            | S3Operation::GetObjectAttributes
-            | S3Operation::GetObjectTagging
-            | S3Operation::GetObjectLegalHold
-            | S3Operation::GetObjectRetention
-            | S3Operation::ListObjects
-            | S3Operation::ListObjectsV2
-            | S3Operation::CopyObject
-            | S3Operation::UploadPartCopy
-    )
-}
-
 /// Refuses a client's write to a bucket during its switchover to another region. The shard refuses a write that
 /// passed this check earlier, since the bucket has changed.
 pub fn check_no_switchover(ctx: &Context, bucket: &Bucket, call: &Call) -> Result<(), Error> {
@@ -140,4 +98,14 @@ pub async fn had_versions(catalog: &dyn Catalog, bucket: BucketId) -> Result<boo
         }
     }
     Ok(false)
+}
+
+/// Whether the bucket replicates between sites now.
+pub async fn is_shared_with_sites(ctx: &Context, bucket: &Bucket) -> Result<bool, Error> {
+    if !bucket.rules.has_site_replicas {
+        return Ok(false);
+    }
+
+    let outgoing = rules::extras(ctx, bucket.id).await?.replication.rules;
+    Ok(outgoing.iter().any(|rule| rule.id.starts_with(RULE_PREFIX)))
 }

@@ -1,10 +1,6 @@
 //! Event notifications: adds the request's user, address and ID to a command that changes an object, so that the
 //! event that is sent to webhooks can name them.
 
-use std::collections::BTreeSet;
-use std::fmt::Debug;
-
-use async_trait::async_trait;
 use vaultaire_proto::Operation as Command;
 use vaultaire_proto::command::Reported;
 use vaultaire_proto::row::Bucket;
@@ -13,13 +9,6 @@ use vaultaire_proto::row::events::Initiator;
 use crate::access::{Wanted, facts};
 use crate::call::Context;
 use crate::operation::S3Operation;
-
-/// Reaches the webhooks of the cluster.
-#[async_trait]
-pub trait Webhooks: Send + Sync + Debug {
-    /// Sends S3's test event once. It is not queued: a webhook that refuses it would hold up real ones.
-    async fn greet(&self, names: BTreeSet<&str>, bucket: &Bucket, request: &str);
-}
 
 /// Wraps a command with its initiator, if it changes an object in a bucket with event notifications.
 pub fn with_initiator(

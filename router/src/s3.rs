@@ -1,31 +1,33 @@
-//! Dispatches each S3 operation to its file in `ops`.
+//! Turns a request that s3s has authenticated into a `Call`, and dispatches it.
 //!
 //! It is a custom route of s3s, behind its signature checks, and not an implementation of its trait
 //! `S3`. That trait's parsing refuses what S3 ignores (a malformed Range or date), hides the XML
 //! whose checksum must be verified, cannot read aws-chunked XML, and lets sub-resources fall
 //! through to other operations.
 
+pub mod retries;
+pub mod spaces;
+
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::FutureExt;
-use futures::future::{self, BoxFuture};
+use futures::future::BoxFuture;
 use http::{Extensions, HeaderMap, HeaderValue, Method, Uri};
 use s3s::route::S3Route;
 use s3s::{Body, S3Request, S3Response, S3Result};
 use vaultaire_proto::row::Bucket;
 
 use crate::auth::{self, AUTH_LOOKUP, Identity};
-use crate::body::trailers::Trailers;
 use crate::call::{Call, Context};
-use crate::copy::spaces;
 use crate::early_answer::{self, RequestLabels};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::gate::{self, ParsedRequest};
 use crate::operation::S3Operation;
 use crate::reply::Reply;
-use crate::{adopted, body_facts, condition, fast_path, ops, retries};
+use crate::trailers::Trailers;
+use crate::{adopted, condition, fast_path};
 
 /// The route that s3s calls for every request.
 #[derive(Debug)]
@@ -112,7 +114,7 @@ fn dispatch_attempt(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Repl
     if retries::is_retried_write(ctx, &call) {
         return retries::dispatch(ctx, call).boxed();
     }
-    dispatch(ctx, call)
+    dispatch_spellings(ctx, call)
 }
 
 /// Builds the `Call`, still without a body, for an authenticated request.
@@ -123,7 +125,8 @@ pub(crate) fn admit(
     identity: Identity,
     row: Option<Bucket>,
 ) -> Result<Call, Error> {
-    identity.admit(ctx, headers.get(auth::TOKEN).map(HeaderValue::as_bytes))?;
+    let token = headers.get(auth::TOKEN).map(HeaderValue::as_bytes);
+    identity.admit(token, ctx.clock.wall(), &ctx.key_usage)?;
     adopted::refuse_loop(ctx, &headers)?;
     let ParsedRequest { id, operation, bucket, key, query, absent, address, .. } = parsed;
     for name in absent {
@@ -152,140 +155,13 @@ pub(crate) fn admit(
     })
 }
 
-pub(crate) fn dispatch(ctx: &Arc<Context>, mut call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
-    if let Some(with_spaces) = spaces::other_reading(&call) {
-        return spaces::copy_either(ctx, call, with_spaces).boxed();
-    }
-
-    if !body_facts::applies_to(call.operation) {
-        return route(ctx, call);
-    }
-
-    let work = async move {
-        body_facts::load(ctx, &mut call).await?;
-        route(ctx, call).await
-    };
-    work.boxed()
-}
-
-pub(crate) fn route(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
-    match adopted::may_concern(&call) {
-        true => adopted::handle(ctx, call).boxed(),
-        false => serve_own(ctx, call),
-    }
-}
-
-/// Answers from the cluster's own rows and backends.
-///
-/// Each operation has a future of its own size. One for all would be as large as the largest, and every
-/// small GET would allocate and copy that much.
-pub(crate) fn serve_own(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
-    match call.operation {
-        S3Operation::ListBuckets => ops::list_buckets::handle(ctx, call).boxed(),
-        S3Operation::CreateBucket => ops::create_bucket::handle(ctx, call).boxed(),
-        S3Operation::DeleteBucket => ops::delete_bucket::handle(ctx, call).boxed(),
-        S3Operation::HeadBucket => ops::head_bucket::handle(ctx, call).boxed(),
-        S3Operation::GetBucketLocation => ops::get_bucket_location::handle(ctx, call).boxed(),
-        S3Operation::GetBucketVersioning => ops::get_bucket_versioning::handle(ctx, call).boxed(),
-        S3Operation::PutBucketVersioning => ops::put_bucket_versioning::handle(ctx, call).boxed(),
-        S3Operation::GetBucketAcl | S3Operation::GetObjectAcl => {
-            ops::get_acl::handle(ctx, call).boxed()
-        }
-        S3Operation::PutBucketAcl | S3Operation::PutObjectAcl => {
-            ops::put_acl::handle(ctx, call).boxed()
-        }
-        S3Operation::GetBucketLifecycleConfiguration
-        | S3Operation::PutBucketLifecycleConfiguration
-        | S3Operation::DeleteBucketLifecycle => ops::bucket_lifecycle::handle(ctx, call).boxed(),
-        S3Operation::GetBucketLogging
-        | S3Operation::GetBucketRequestPayment
-        | S3Operation::GetBucketAccelerateConfiguration => {
-            ops::absent_configuration::handle(ctx, call).boxed()
-        }
-        S3Operation::GetBucketInventoryConfiguration
-        | S3Operation::ListBucketInventoryConfigurations
-        | S3Operation::PutBucketInventoryConfiguration
-        | S3Operation::DeleteBucketInventoryConfiguration => {
-            ops::bucket_inventory::handle(ctx, call).boxed()
-        }
-        S3Operation::GetBucketWebsite
-        | S3Operation::PutBucketWebsite
-        | S3Operation::DeleteBucketWebsite => ops::bucket_website::handle(ctx, call).boxed(),
-        S3Operation::Sts => ops::sts::handle(ctx, call).boxed(),
-        S3Operation::GetBucketReplication
-        | S3Operation::PutBucketReplication
-        | S3Operation::DeleteBucketReplication => {
-            ops::bucket_replication::handle(ctx, call).boxed()
-        }
-        S3Operation::Replicate => ops::replicate::handle(ctx, call).boxed(),
-        S3Operation::GetBucketPolicy
-        | S3Operation::GetBucketPolicyStatus
-        | S3Operation::PutBucketPolicy
-        | S3Operation::DeleteBucketPolicy => ops::bucket_policy::handle(ctx, call).boxed(),
-        S3Operation::GetPublicAccessBlock
-        | S3Operation::PutPublicAccessBlock
-        | S3Operation::DeletePublicAccessBlock => {
-            ops::public_access_block::handle(ctx, call).boxed()
-        }
-        S3Operation::GetBucketCors | S3Operation::PutBucketCors | S3Operation::DeleteBucketCors => {
-            ops::bucket_cors::handle(ctx, call).boxed()
-        }
-        S3Operation::GetBucketEncryption
-        | S3Operation::PutBucketEncryption
-        | S3Operation::DeleteBucketEncryption => ops::bucket_encryption::handle(ctx, call).boxed(),
-        S3Operation::GetBucketTagging
-        | S3Operation::PutBucketTagging
-        | S3Operation::DeleteBucketTagging => ops::bucket_tagging::handle(ctx, call).boxed(),
-        S3Operation::PutBucketRequestPayment
-        | S3Operation::PutBucketAccelerateConfiguration
-        | S3Operation::PutBucketLogging => ops::fixed_configuration::handle(ctx, call).boxed(),
-        S3Operation::GetBucketNotificationConfiguration
-        | S3Operation::PutBucketNotificationConfiguration => {
-            ops::bucket_notification::handle(ctx, call).boxed()
-        }
-        S3Operation::GetBucketOwnershipControls
-        | S3Operation::PutBucketOwnershipControls
-        | S3Operation::DeleteBucketOwnershipControls => {
-            ops::ownership_controls::handle(ctx, call).boxed()
-        }
-        S3Operation::GetObjectLockConfiguration | S3Operation::PutObjectLockConfiguration => {
-            ops::object_lock_configuration::handle(ctx, call).boxed()
-        }
-        S3Operation::GetObjectLegalHold
-        | S3Operation::GetObjectRetention
-        | S3Operation::PutObjectLegalHold
-        | S3Operation::PutObjectRetention => ops::object_lock::handle(ctx, call).boxed(),
-        S3Operation::ListObjects => ops::list_objects::handle(ctx, call).boxed(),
-        S3Operation::ListObjectsV2 => ops::list_objects_v2::handle(ctx, call).boxed(),
-        S3Operation::ListObjectVersions => ops::list_object_versions::handle(ctx, call).boxed(),
-        S3Operation::ListMultipartUploads => ops::list_multipart_uploads::handle(ctx, call).boxed(),
-        S3Operation::DeleteObjects => ops::delete_objects::handle(ctx, call).boxed(),
-        S3Operation::GetObject | S3Operation::HeadObject => {
-            ops::get_object::handle(ctx, call).boxed()
-        }
-        S3Operation::PutObject => ops::put_object::handle(ctx, call).boxed(),
-        // Handled by `service`, since s3s would buffer the form.
-        S3Operation::PostObject => future::err(Error::new(Code::NotImplemented)).boxed(),
-        S3Operation::CopyObject => ops::copy_object::handle(ctx, call).boxed(),
-        S3Operation::DeleteObject => ops::delete_object::handle(ctx, call).boxed(),
-        S3Operation::GetObjectAttributes => ops::get_object_attributes::handle(ctx, call).boxed(),
-        S3Operation::GetObjectTagging => ops::get_object_tagging::handle(ctx, call).boxed(),
-        S3Operation::PutObjectTagging => ops::put_object_tagging::handle(ctx, call).boxed(),
-        S3Operation::DeleteObjectTagging => ops::delete_object_tagging::handle(ctx, call).boxed(),
-        S3Operation::ListObjectAnnotations => {
-            ops::list_object_annotations::handle(ctx, call).boxed()
-        }
-        S3Operation::RestoreObject => ops::restore_object::handle(ctx, call).boxed(),
-        S3Operation::CreateMultipartUpload => {
-            ops::create_multipart_upload::handle(ctx, call).boxed()
-        }
-        S3Operation::UploadPart => ops::upload_part::handle(ctx, call).boxed(),
-        S3Operation::UploadPartCopy => ops::upload_part_copy::handle(ctx, call).boxed(),
-        S3Operation::ListParts => ops::list_parts::handle(ctx, call).boxed(),
-        S3Operation::CompleteMultipartUpload => {
-            ops::complete_multipart_upload::handle(ctx, call).boxed()
-        }
-        S3Operation::AbortMultipartUpload => ops::abort_multipart_upload::handle(ctx, call).boxed(),
+pub(crate) fn dispatch_spellings(
+    ctx: &Arc<Context>,
+    call: Call,
+) -> BoxFuture<'_, Result<Reply, Error>> {
+    match spaces::other_reading(&call) {
+        Some(with_spaces) => spaces::copy_either(ctx, call, with_spaces).boxed(),
+        None => adopted::dispatch(ctx, call),
     }
 }
 

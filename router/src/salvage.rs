@@ -7,6 +7,7 @@ mod multipart;
 use std::fmt::Display;
 use std::sync::Arc;
 
+use examination::Examination;
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
 use vaultaire_proto::command::{ETagCondition, Preconditions, PutVersion, Target};
@@ -29,8 +30,7 @@ use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::new_version::{NewVersion, Source};
 use crate::ops::put_object::finish_write;
-use crate::{adopted, commit, quota, request_id};
-use examination::Examination;
+use crate::{commit, migration, quota, request_id};
 
 /// One copy of a blob that the catalog has no row for.
 #[derive(Clone, Copy, Debug)]
@@ -105,7 +105,7 @@ impl Salvager {
 
     /// Indexes a key that a migration's source bucket has but does not list.
     pub async fn discover(&self, bucket: &Bucket, key: &ObjectKey) -> Result<(), Error> {
-        adopted::owned::discover(&self.0, bucket, key, None).await
+        migration::discover(&self.0, bucket, key, None).await
     }
 
     /// Fails as creating the object would because of its bucket, key or lock. Reads no content.
@@ -148,7 +148,7 @@ async fn decide<'a>(
     to: Destination<'a>,
     copies: &[FoundBlob],
 ) -> Result<NewVersion<'a>, Error> {
-    adopted::owned::check_writable(to.bucket)?;
+    commit::check_writable(to.bucket)?;
     let (_, examined) = first_usable(copies, |copy| examine(ctx, copy)).await?;
 
     let settings = examined.attributes.envelope.map(|envelope| envelope.settings);

@@ -17,7 +17,6 @@ use vaultaire_proto::row::role::Session;
 use vaultaire_proto::{Catalog, Clock, UserId};
 use vaultaire_storage::registry::Registry;
 
-use crate::adopted::clients::SourceConnections;
 use crate::auth::{AUTH_LOOKUP, Auth, AuthLookup, Identity, Secrets};
 use crate::body::incoming::{self, DrainOutcome};
 use crate::call::{Call, Context};
@@ -28,14 +27,11 @@ use crate::epochs::Epochs;
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::fast_path::{FastPath, VerifiedRequest};
-use crate::functions;
 use crate::gate::{self, ParsedRequest};
 use crate::headers::BUCKET_REGION;
-use crate::health::HealthCheck;
+use crate::health::{HealthCheck, Readiness};
 use crate::host::BaseDomain;
-use crate::http_date;
 use crate::key_usage::KeyUsage;
-use crate::limits;
 use crate::metrics::Metrics;
 use crate::migration::Migrator;
 use crate::operation::S3Operation;
@@ -45,8 +41,9 @@ use crate::reply::{self, Reply};
 use crate::s3::{self, S3Handler, Unrouted};
 use crate::salvage::Salvager;
 use crate::server::Responder;
+use crate::source_connections::SourceConnections;
 use crate::traffic::{self, AnsweredRequest, Traffic};
-use crate::website;
+use crate::{function_request, http_date, limits, website};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 /// AWS sends a second ID, which SDKs put into their errors and logs. Here it repeats the first.
@@ -54,27 +51,6 @@ const EXTENDED_REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
 /// The name of CORS preflight requests in logs and metrics.
 const PREFLIGHT: &str = "Preflight";
 const WEBSITE: &str = "Website";
-
-/// Whether this node can serve.
-pub trait Readiness: Send + Sync + std::fmt::Debug {
-    /// Returns the reason why not, in one line.
-    fn ready(&self) -> Result<(), String>;
-
-    /// Whether the node is ready, and also has the writes that other regions took while it was unavailable.
-    fn home(&self) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async { self.ready() })
-    }
-
-    /// Whether the node is ready and can also store new objects.
-    fn writable(&self) -> Result<(), String> {
-        self.ready()
-    }
-
-    /// Whether the cluster keeps its quorum if this node stops.
-    fn may_stop(&self) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async { Err("this node has no peers".to_owned()) })
-    }
-}
 
 /// The dependencies and settings of an [`S3Service`].
 #[derive(Debug)]
@@ -333,7 +309,7 @@ impl Inner {
         parties: &mut Parties,
     ) -> Result<Reply, Error> {
         let absent = parsed.absent.clone();
-        let advice = functions::request::signature_advice(&parsed.query);
+        let advice = function_request::signature_advice(&parsed.query);
         let lookup = Arc::new(AuthLookup::new(parsed.bucket.clone()));
         let outcome = if parsed.operation == S3Operation::PostObject {
             // Boxed, to keep the future of other requests small.

@@ -3,11 +3,10 @@
 use s3s::dto;
 use s3s::xml::{DeError, DeResult, Deserialize, Deserializer};
 
-use crate::body::xml::skip;
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::limits;
 use crate::query::Query;
+use crate::{limits, markup};
 
 /// The kind of resource that has the tags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +36,7 @@ impl<'xml> Deserialize<'xml> for Tagging {
             xml.for_each_element(|xml, name| match name {
                 b"TagSet" if tag_set.is_some() => Err(DeError::DuplicateField),
                 b"TagSet" => xml.list_content("Tag").map(|tags| tag_set = Some(tags)),
-                _ => skip(xml),
+                _ => markup::skip_element(xml),
             })
         })?;
 

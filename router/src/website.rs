@@ -15,16 +15,14 @@ use crate::access::{self, facts, rules};
 use crate::attributes::url_encode;
 use crate::auth::Identity;
 use crate::call::{Call, Context};
-use crate::condition;
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::gate;
 use crate::host::ClientAddress;
 use crate::markup::Markup;
 use crate::operation::S3Operation;
 use crate::query::Query;
 use crate::reply::{self, Reply};
-use crate::s3;
+use crate::{adopted, condition, gate};
 
 /// The headers that are about the page that was asked for, and not about an error document.
 const CONDITIONS: [&str; 6] =
@@ -138,7 +136,7 @@ impl Visit<'_> {
             authorized_generation: None,
             ignored_keys: None,
         };
-        s3::dispatch(self.ctx, call).await
+        adopted::dispatch(self.ctx, call).await
     }
 
     /// Follows the first rule for this key: before it is looked up, or after an error.

@@ -28,7 +28,7 @@ use vaultaire_planning::promotion::ReadAccounts;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BackendState;
 use vaultaire_proto::{Answer, Consistency, GroupId, NodeId, Query};
-use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_router::key_ring::KeyRing;
 use vaultaire_router::place::{Accepts, Candidate, Disk, NodeLocation};
 use vaultaire_runtime::config::settings::{GcSettings, RepairSettings, TieringSettings};
 use vaultaire_runtime::log_clock::LogClock;

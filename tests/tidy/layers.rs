@@ -11,9 +11,6 @@ use crate::imports;
 const PRODUCT: [&str; 5] = ["proto/", "storage/", "router/", "learner/", "node/"];
 const COMMANDS: &str = "node/cli/src/commands";
 
-/// The folders whose modules still form cycles. Add none.
-pub const FOLDERS_WITH_CYCLES: [&str; 1] = ["router/src"];
-
 /// One module's use of a sibling.
 struct Import<'source> {
     from: &'source str,
@@ -22,24 +19,11 @@ struct Import<'source> {
     line: usize,
 }
 
-pub fn check(sources: &[Source], exempt: &[&str]) -> Vec<Finding> {
+pub fn check(sources: &[Source]) -> Vec<Finding> {
     let folders = imports_by_folder(sources);
     assert!(!folders.is_empty(), "no module imports another: the check would pass for nothing");
 
-    let mut findings = Vec::new();
-    for (folder, imports) in &folders {
-        let cycles = cycles(imports);
-        if !exempt.contains(&folder.as_str()) {
-            findings.extend(cycles);
-        } else if cycles.is_empty() {
-            findings.push(Finding::new(
-                folder,
-                0,
-                "it has no cycle: remove it from FOLDERS_WITH_CYCLES",
-            ));
-        }
-    }
-
+    let mut findings = Vec::from_iter(folders.values().flat_map(|imports| cycles(imports)));
     findings.extend(folders.get(COMMANDS).into_iter().flatten().map(|import| {
         let message = format!(
             "command {} imports {}: move the shared code below the commands",

@@ -37,7 +37,7 @@ fn crates_depend_only_as_designed() {
 
 #[test]
 fn sibling_modules_form_no_cycle() {
-    assert_clean(&layers::check(&files::sources(), &layers::FOLDERS_WITH_CYCLES));
+    assert_clean(&layers::check(&files::sources()));
 }
 
 #[test]

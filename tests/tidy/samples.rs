@@ -184,7 +184,7 @@ fn layer_messages(files: &[(&str, &str)]) -> Vec<String> {
         |(path, text): &(&str, &str)| Source::new(&format!("node/server/data/src/{path}"), text);
     let sources: Vec<Source> =
         files.iter().chain(&[("repair.rs", ""), ("tiers.rs", "")]).map(source).collect();
-    layers::check(&sources, &[]).into_iter().map(|finding| finding.message).collect()
+    layers::check(&sources).into_iter().map(|finding| finding.message).collect()
 }
 
 #[test]
@@ -247,13 +247,11 @@ fn nested_cycles_and_imports_between_commands_are_found() {
         Source::new("node/cli/src/commands/bucket.rs", "use crate::commands::user::name;"),
         Source::new("node/cli/src/commands/user.rs", ""),
     ];
-    let messages =
-        |exempt| Vec::from_iter(layers::check(&sources, exempt).into_iter().map(|one| one.message));
+    let messages = Vec::from_iter(layers::check(&sources).into_iter().map(|one| one.message));
 
-    assert_eq!(messages(&[])[0], "import cycle: plan -> tree -> plan");
+    assert_eq!(messages[0], "import cycle: plan -> tree -> plan");
     assert_eq!(
-        messages(&["learner/src/advice"]),
+        messages[2..],
         ["command bucket imports user: move the shared code below the commands"]
     );
-    assert!(messages(&["learner/src/advice", "node/cli/src/commands"])[0].contains("has no cycle"));
 }

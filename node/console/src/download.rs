@@ -13,7 +13,7 @@ use futures::StreamExt;
 use parking_lot::Mutex;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::sync::OwnedSemaphorePermit;
-use vaultaire_router::functions::request::FUNCTION;
+use vaultaire_router::function_request::FUNCTION;
 use vaultaire_router::reply::{Payload, Reply, set_header};
 use zip::ZipWriter;
 use zip::write::StreamWriter;

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use maud::{Markup, html};
 use vaultaire_identity::shares::{self, PATH};
 use vaultaire_proto::row::share::Share;
-use vaultaire_router::functions::request::FUNCTION;
+use vaultaire_router::function_request::FUNCTION;
 use vaultaire_router::reply::{Payload, Reply, set_header};
 use vaultaire_router::server::Responder;
 

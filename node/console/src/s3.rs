@@ -11,7 +11,8 @@ pub mod cors;
 use axum::http::{Method, Request, StatusCode};
 use vaultaire_proto::BucketName;
 use vaultaire_router::attributes::url_encode;
-use vaultaire_router::local::{IF_REVISION, LocalClient};
+use vaultaire_router::local::LocalClient;
+use vaultaire_router::local_call::IF_REVISION;
 use vaultaire_router::reply::{Payload, Reply};
 
 use crate::address::link;

@@ -15,9 +15,9 @@ use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::audit::Attribution;
 use vaultaire_proto::row::role::Session;
 use vaultaire_proto::{Operation, TimeMs, UserId};
+use vaultaire_router::access::principal::admin_token_of;
 use vaultaire_router::audit::CONSOLE;
 use vaultaire_router::auth::Identity;
-use vaultaire_router::principal::admin_token_of;
 use vaultaire_router::reply::Reply;
 use vaultaire_server::observe::http::page_guard::is_for_this_machine;
 

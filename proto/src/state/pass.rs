@@ -11,7 +11,7 @@ use crate::row::link::{Lane, Link, Pass};
 use crate::row::replication::{RULE_PREFIX, ReplicationRule};
 use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone};
 use crate::state::context::Context;
-use crate::state::query::merge::Listing;
+use crate::state::listing::merge::Listing;
 use crate::state::unsent::{self, Wanted};
 use crate::state::{deletion_guard, removal_queue, rows, skipped, tombstone, upgrade, version};
 use crate::time::TimeMs;

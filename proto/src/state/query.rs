@@ -1,12 +1,7 @@
 //! Answers queries from one consistent view of a group. A page of a list costs as much as the page
 //! is long, not as the bucket is large.
 
-mod cursor;
-pub mod list;
-pub mod merge;
 pub mod scans;
-pub mod uploads;
-pub mod versions;
 
 use crate::catalog::{Answer, ListPage, Query};
 use crate::id::{BucketId, UploadId, UserId};
@@ -16,7 +11,7 @@ use crate::object::selector::VersionSelector;
 use crate::row::{AccessKey, Bucket, Upload, UploadPart, User};
 use crate::state::bucket::import;
 use crate::state::key::{self, Prefix};
-use crate::state::query::merge::{ListMerge, Listing};
+use crate::state::listing::merge::{self, ListMerge, Listing};
 use crate::state::{
     audit, backend, cluster_status, copy, damage, deleted_bucket, events, inventory, key_ring,
     link, member, move_source, named_key, pending_write_back, remote, restore, revision, rows,
@@ -189,40 +184,6 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
 
 fn list_in_shard<L: Listing>(list: &L, reader: &dyn Reader) -> ListPage<L::Row> {
     merge::in_turn(ListMerge::new(list.clone(), 1), &[reader])
-}
-
-/// The common prefix that a key is rolled up into, if the delimiter occurs after the list's own
-/// prefix.
-pub fn rolled_up<'a>(key: &'a str, prefix: &str, delimiter: &str) -> Option<&'a str> {
-    if delimiter.is_empty() {
-        return None;
-    }
-    let rest = key.strip_prefix(prefix)?;
-    let end = rest.find(delimiter)?.checked_add(delimiter.len())?.checked_add(prefix.len())?;
-    key.get(..end)
-}
-
-/// Where a page of a list begins.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PageStart {
-    /// At the first key with the list's prefix.
-    Prefix,
-    /// Strictly after this key.
-    After(String),
-    /// Past every key with this prefix.
-    PastPrefix(String),
-}
-
-/// Where the page after the marker `after` begins. If the marker is rolled up into a common prefix,
-/// the page begins past it: it sorts before the marker, so it was listed already.
-pub fn page_start(prefix: &str, delimiter: &str, after: &str) -> PageStart {
-    if after.is_empty() || (after < prefix && !prefix.is_empty()) {
-        return PageStart::Prefix;
-    }
-    match rolled_up(after, prefix, delimiter) {
-        Some(common) => PageStart::PastPrefix(common.to_owned()),
-        None => PageStart::After(after.to_owned()),
-    }
 }
 
 fn buckets(

@@ -10,9 +10,9 @@ use vaultaire_proto::row::Bucket;
 use super::facts::{self, Asker};
 use super::rules::SignerPolicies;
 use super::{Refusal, Wanted};
+use crate::access::principal::Principal;
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::principal::Principal;
 
 /// An action to which no bucket policy or ACL applies.
 #[derive(Clone, Copy, Debug)]

@@ -2,8 +2,9 @@
 
 use http::HeaderMap;
 
+use crate::access::grants;
+use crate::object_lock;
 use crate::operation::S3Operation;
-use crate::{acl, object_lock};
 
 /// The actions that a bucket policy cannot deny to the bucket's owner or to an operator, so that they can correct it.
 pub const MANAGE_POLICY: [&str; 3] =
@@ -20,7 +21,7 @@ const OF_OBJECT_HEADERS: [(&str, &str); 3] = [
 /// The actions for the settings that a write's headers give to the new object.
 pub fn of_new_object(headers: &HeaderMap) -> impl Iterator<Item = &'static str> {
     let sent = |(name, action): (&str, _)| headers.contains_key(name).then_some(action);
-    let acl = acl::has_effect(headers).then_some("s3:PutObjectAcl");
+    let acl = grants::has_effect(headers).then_some("s3:PutObjectAcl");
     OF_OBJECT_HEADERS.into_iter().filter_map(sent).chain(acl)
 }
 
@@ -33,7 +34,7 @@ pub fn of_new_bucket(headers: &HeaderMap) -> Vec<&'static str> {
     if headers.contains_key("x-amz-object-ownership") {
         actions.push("s3:PutBucketOwnershipControls");
     }
-    if acl::has_effect(headers) {
+    if grants::has_effect(headers) {
         actions.push("s3:PutBucketAcl");
     }
     actions

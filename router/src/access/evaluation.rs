@@ -17,17 +17,17 @@ use vaultaire_proto::{ObjectKey, UserId, VersionId};
 use super::facts::{self, Asker};
 use super::rules::{self, SignerPolicies};
 use super::{Existing, Refusal, Wanted, account};
+use crate::access::grants::{self, Needed};
 use crate::access::inherited_keys::{self, KeyFilter};
 use crate::access::link_scope;
+use crate::access::principal::Principal;
 use crate::access_cache::Rules;
-use crate::acl::{self, Needed};
 use crate::call::Context;
 use crate::error::Error;
-use crate::functions::request::FunctionRequest;
+use crate::function_request::FunctionRequest;
 use crate::lookup::{self, Manifest};
 use crate::operation::S3Operation;
-use crate::principal::Principal;
-use crate::{adopted, query};
+use crate::{auth, query, source_objects};
 
 /// Each prefix that is tried for a listing costs one evaluation of all policies.
 const NAMED_PREFIXES_MAX: usize = 100;
@@ -144,7 +144,7 @@ pub(super) fn depends_on_object(
     wanted: Wanted<'_>,
     acls_count: bool,
 ) -> bool {
-    let uses_acl = |action: &&str| matches!(acl::needed(action), Some(Needed::OfObject(_)));
+    let uses_acl = |action: &&str| matches!(grants::needed(action), Some(Needed::OfObject(_)));
     let uses_tags = |action| {
         rules.policy.iter().chain(signer.all()).any(|policy| policy.depends_on_tags(action))
     };
@@ -203,9 +203,9 @@ impl<'a> Evaluation<'a> {
             facts::add_owner_groups(ctx, &mut facts, bucket.owner).await?;
         }
 
-        let acls_count = acl::are_enabled(ctx, bucket);
+        let acls_count = grants::are_enabled(ctx, bucket);
         let is_blocked = rules.public_access.block_policies || rules.public_access.restrict_buckets;
-        let needs_share_allow = facts::guarded(wanted.identity).is_some_and(|link| {
+        let needs_share_allow = auth::guarded_link(wanted.identity).is_some_and(|link| {
             (link.needs_allow() || link.is_folder && is_blocked) && link.user != bucket.owner
         }) && !super::allows_on_cluster(ctx, wanted.call, OPERATE).await?;
 
@@ -261,7 +261,9 @@ impl<'a> Evaluation<'a> {
             Existing::Version(Some(version)) => self.add_tags(&version.attributes.tags),
             Existing::SourceTags(tags) => self.add_tags(tags),
             Existing::Unread if bucket.rules.adoption.is_some() => {
-                self.add_tags(&adopted::tags(ctx, bucket, key, wanted.version).boxed().await?);
+                self.add_tags(
+                    &source_objects::tags(ctx, bucket, key, wanted.version).boxed().await?,
+                );
             }
             Existing::Unread => {
                 let selector = query::version(wanted.version)?;
@@ -287,7 +289,7 @@ impl<'a> Evaluation<'a> {
             return Err(Refusal::NotAllowed);
         }
         // A link to a prefix must not expose an object below it that may not be shared.
-        if let Some(link) = facts::guarded(identity)
+        if let Some(link) = auth::guarded_link(identity)
             && self.wanted.key.is_some()
         {
             let grants = self.grants(SHARE, &resource)?;
@@ -395,15 +397,15 @@ impl<'a> Evaluation<'a> {
             let is_owner = [Some(owner), Some(self.bucket.owner)].contains(&user);
             match acl {
                 Some(acl) if is_restricted && is_owner => {
-                    !ignores_public && acl::allows_all_signers(acl, needed)
+                    !ignores_public && grants::allows_all_signers(acl, needed)
                 }
-                Some(acl) => acl::allows(acl, user, needed, ignores_public),
+                Some(acl) => grants::allows(acl, user, needed, ignores_public),
                 None => !is_restricted && user == Some(owner),
             }
         };
         let of_bucket = |needed| allows(self.rules.acl.as_ref(), self.bucket.owner, needed);
 
-        match (acl::needed(action).filter(|_| self.acls_count), object) {
+        match (grants::needed(action).filter(|_| self.acls_count), object) {
             (None, _) => false,
             (Some(Needed::OfBucket(needed)), _) => of_bucket(needed),
             // A user who may list the bucket may learn that there is no such object.
@@ -414,7 +416,7 @@ impl<'a> Evaluation<'a> {
                 // A former owner's objects and grants have passed to the bucket's owner.
                 if user.is_some_and(|user| self.rules.former_owners.contains(&user)) {
                     return !ignores_public
-                        && acl.is_some_and(|acl| acl::allows_all_signers(acl, needed));
+                        && acl.is_some_and(|acl| grants::allows_all_signers(acl, needed));
                 }
                 allows(acl, object.owner, needed)
             }

@@ -2,24 +2,20 @@
 
 use std::net::IpAddr;
 
-use chrono::NaiveDateTime;
 use http::HeaderMap;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::policy::condition::KMS_KEY_ID;
 use vaultaire_proto::policy::condition_keys::{BUCKET_OWNER_GROUP, EXISTING_TAG, OBJECT_CREATION};
-use vaultaire_proto::policy::resource::is_whole_account;
 use vaultaire_proto::policy::{Facts, Policy, account_text};
-use vaultaire_proto::row::share::{Share, ShareStanding};
 use vaultaire_proto::row::{named_key, role};
 use vaultaire_proto::{Consistency, TimeMs, UserId};
 
-use crate::auth::Identity;
-use crate::call::{Call, Context};
+use crate::access::policy_text::{ACCOUNT, IAM};
+use crate::access::principal::Principal;
+use crate::call::{self, Call, Context};
 use crate::error::Error;
-use crate::fast_path::signature::signing_time;
 use crate::operation::S3Operation;
-use crate::principal::Principal;
-use crate::{attributes, copy, http_date, object_lock, tags};
+use crate::{attributes, auth, copy_source, http_date, object_lock, tags};
 
 /// The headers whose condition key is `s3:` followed by the header's name.
 const HEADERS: [&str; 16] = [
@@ -44,10 +40,6 @@ const HEADERS: [&str; 16] = [
 /// The prefix of the condition keys for the tags that the request gives to its object.
 pub(super) const REQUEST_TAG: &str = "s3:requestobjecttag/";
 pub(super) const REQUEST_TAG_KEYS: &str = "s3:requestobjecttagkeys";
-
-/// The text before the account in a user's ARN, and the account that this server uses there.
-const IAM: &str = ":iam::";
-const ACCOUNT: &str = "000000000000";
 
 /// The headers that describe where a request comes from.
 pub const OF_SENDER: [&str; 4] = ["referer", "user-agent", "x-forwarded-for", "x-forwarded-proto"];
@@ -78,72 +70,6 @@ pub fn copy_headers(from: &HeaderMap, to: &mut HeaderMap, names: &[&'static str]
 /// The days until a retention ends, rounded up.
 pub fn retention_days(ctx: &Context, until: TimeMs) -> String {
     until.since_ms(ctx.clock.now()).div_ceil(24 * 60 * 60 * 1000).to_string()
-}
-
-/// Rewrites the account in every user ARN of a policy, including its conditions, to that of `user_arn`. The
-/// cluster has one namespace of users, so a policy may name them with any account. Otherwise a policy that
-/// denies everything to all but one user would lock out that user too. An ARN of a whole account stands for
-/// one user, and is left unchanged.
-pub fn with_one_account(policy: &str) -> String {
-    let policy = without_optional_escapes(policy);
-    let mut pieces = policy.split(IAM);
-    let mut written = pieces.next().unwrap_or_default().to_owned();
-    for piece in pieces {
-        let piece = &with_usual_wildcard(piece);
-        written.push_str(IAM);
-        let account = piece.find(|character: char| !character.is_ascii_digit());
-        match account.and_then(|end| piece.split_at_checked(end)) {
-            Some((account, rest)) if !account.is_empty() && names_principal(rest) => {
-                written.push_str(ACCOUNT);
-                written.push_str(rest);
-            }
-            Some(_) | None => written.push_str(piece),
-        }
-    }
-    written
-}
-
-/// JSON can escape any character of an ARN, and PHP's encoder escapes every slash.
-fn without_optional_escapes(json: &str) -> String {
-    let mut plain = String::with_capacity(json.len());
-    let mut rest = json;
-
-    while let Some((before, escape)) = rest.split_once('\\') {
-        plain.push_str(before);
-
-        let code = escape.strip_prefix("u00").and_then(|digits| digits.get(..2));
-        let coded = code.and_then(|digits| u8::from_str_radix(digits, 16).ok()).map(char::from);
-        let (text, length) = match (escape.as_bytes().first(), coded) {
-            (Some(b'/'), _) => ("/".to_owned(), 1),
-            (Some(b'\\'), _) => (r"\\".to_owned(), 1),
-            (_, Some(one)) if one.is_ascii_graphic() && !"\"\\".contains(one) => {
-                (one.to_string(), 5)
-            }
-            (_, Some(_) | None) => (r"\".to_owned(), 0),
-        };
-
-        plain.push_str(&text);
-        rest = escape.get(length..).unwrap_or_default();
-    }
-    plain + rest
-}
-
-/// Spells a pattern for all principals of an account as the evaluator recognizes it. `piece` is the text of
-/// a policy from the account of an ARN on.
-fn with_usual_wildcard(piece: &str) -> String {
-    let (arn, rest) = piece.split_at(piece.find('"').unwrap_or(piece.len()));
-    match arn.split_once(':') {
-        Some((account, "*/*" | "**")) => format!("{account}:*{rest}"),
-        Some((account, "user*")) => format!("{account}:user/*{rest}"),
-        Some((account, "role*")) => format!("{account}:role/*{rest}"),
-        Some(_) | None => piece.to_owned(),
-    }
-}
-
-/// `rest` is the text of a policy after the account of an ARN.
-fn names_principal(rest: &str) -> bool {
-    let path = rest.strip_prefix(':').and_then(|rest| rest.split('"').next());
-    path.is_some_and(|path| !path.starts_with("root") && !is_whole_account(path))
 }
 
 /// The values of these condition keys. A key without a value is omitted.
@@ -205,7 +131,7 @@ fn values(ctx: &Context, call: &Call, asker: Asker<'_>, key: &str) -> Vec<String
 
 /// A policy must match a copy source however the client has encoded it.
 fn spellings_of_source(header: String) -> Vec<String> {
-    let Ok(source) = copy::parse(&header) else { return vec![header] };
+    let Ok(source) = copy_source::parse(&header) else { return vec![header] };
     let plain = format!("{}/{}", source.bucket, source.key.as_str());
     let encoded = plain.split('/').map(attributes::url_encode).collect::<Vec<_>>().join("/");
 
@@ -238,9 +164,9 @@ fn value(ctx: &Context, call: &Call, asker: Asker<'_>, key: &str) -> Option<Stri
             let is_v2 = call.identity.is_v2_form || call.query.has("Signature");
             user.map(|_| if is_v2 { "AWS" } else { "AWS4-HMAC-SHA256" }.to_owned())
         }
-        "s3:signatureage" => {
-            user.and(signed_at(call)).map(|at| ctx.clock.wall().since_ms(at).to_string())
-        }
+        "s3:signatureage" => user
+            .and(call::signing_time::signed_at(call))
+            .map(|at| ctx.clock.wall().since_ms(at).to_string()),
         "s3:resourceaccount" => asker.owner.map(|owner| account_text(owner.0)),
         // Behind a proxy, the connection is not the client's.
         "s3:tlsversion" => call
@@ -294,26 +220,10 @@ fn is_copy(call: &Call) -> bool {
         || call.copy_headers.is_some()
 }
 
-/// The time in a signature of SigV4, where the signature covers it.
-pub(crate) fn signed_at(call: &Call) -> Option<TimeMs> {
-    if let Some(link) = guarded(&call.identity) {
-        return Some(link.created);
-    }
-
-    let text = match call.query.has("X-Amz-Signature") {
-        true => call.query.get("X-Amz-Date")?.into(),
-        // SigV2 signs no time of its creation, and `Date` is not covered.
-        false if call.query.has("Signature") => call.header("x-amz-date")?.into(),
-        false => signing_time(&call.headers)?,
-    };
-    let time = NaiveDateTime::parse_from_str(&text, "%Y%m%dT%H%M%SZ").ok()?;
-    time.and_utc().timestamp_millis().try_into().ok().map(TimeMs)
-}
-
 fn way_of_signing(call: &Call) -> &'static str {
     let is_presigned = call.query.has("X-Amz-Signature")
         || call.query.has("Signature")
-        || guarded(&call.identity).is_some();
+        || auth::guarded_link(&call.identity).is_some();
     match call.operation {
         S3Operation::PostObject => "POST",
         _ if is_presigned => "REST-QUERY-STRING",
@@ -375,14 +285,10 @@ pub fn client_address(ctx: &Context, call: &Call) -> String {
     client_ip(ctx, call).map(|ip| ip.to_canonical().to_string()).unwrap_or_default()
 }
 
-/// The share link that the request uses, unless the bucket's owner has exempted it from the checks on links.
-pub fn guarded(identity: &Identity) -> Option<&Share> {
-    identity.link.as_deref().filter(|link| link.standing != ShareStanding::Restored)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::access::policy_text;
 
     #[test]
     fn only_accounts_of_users_are_changed() {
@@ -405,8 +311,8 @@ mod tests {
             ),
             ("", ""),
         ] {
-            assert_eq!(with_one_account(given), expected);
+            assert_eq!(policy_text::with_one_account(given), expected);
         }
-        assert_eq!(with_one_account("arn:aws:iam::7:user/ann"), user_arn("ann"));
+        assert_eq!(policy_text::with_one_account("arn:aws:iam::7:user/ann"), user_arn("ann"));
     }
 }

@@ -71,7 +71,7 @@ pub(crate) async fn current(ctx: &Context, link: Share) -> Result<Share, Error> 
         return Ok(link);
     }
 
-    let creator = Identity::of_user(ctx, link.user).await?;
+    let creator = Identity::of_user(&*ctx.catalog, link.user).await?;
     let extras = rules::extras(ctx, link.bucket).await?;
     if link.exemption == guards_digest(&extras, creator.policies_changed) {
         return Ok(link);

@@ -18,7 +18,7 @@ use super::rules::{self, SignerPolicies};
 use super::{Existing, Wanted, actions, evaluation};
 use crate::access::inherited_keys::{KEYS, TAGGING, copies_tags, is_tag_key};
 use crate::call::{Call, Context};
-use crate::copy::SourceName;
+use crate::copy_source::SourceName;
 use crate::error::Error;
 use crate::error::map::unexpected;
 use crate::operation::S3Operation;

@@ -13,11 +13,12 @@ use vaultaire_proto::state::pending_write_back::needs_write_back;
 
 use super::rules::{self, SignerPolicies};
 use super::{Existing, Wanted, check, evaluation};
+use crate::access::grants;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::lookup::{self, FoundEntry, Manifest};
-use crate::{acl, query};
+use crate::query;
 
 /// A version on which the request was allowed. Only this module creates one.
 #[derive(Debug)]
@@ -132,7 +133,7 @@ pub async fn affects_decision(
 
     let rules = rules::of(ctx, bucket).await?;
     let signer = SignerPolicies::of(ctx, wanted.identity).await?;
-    Ok(evaluation::depends_on_object(&rules, &signer, wanted, acl::are_enabled(ctx, bucket)))
+    Ok(evaluation::depends_on_object(&rules, &signer, wanted, grants::are_enabled(ctx, bucket)))
 }
 
 /// If the permission for a command depends on the existing object, decides again on the object as it

@@ -9,7 +9,7 @@ use vaultaire_proto::policy::Policy;
 use vaultaire_proto::row::{Bucket, BucketExtras};
 use vaultaire_proto::{BucketId, Consistency, ObjectKey, UserId};
 
-use crate::access::facts;
+use crate::access::policy_text;
 use crate::access_cache::{Rules, UserPolicy};
 use crate::auth::Identity;
 use crate::call::Context;
@@ -25,7 +25,7 @@ pub async fn of(ctx: &Context, bucket: &Bucket) -> Result<Arc<Rules>, Error> {
     let policy = match extras.policy.as_str() {
         "" => None,
         text => {
-            let policy = Policy::parse(&facts::with_one_account(text), bucket.name.as_str());
+            let policy = Policy::parse(&policy_text::with_one_account(text), bucket.name.as_str());
             Some(policy.map_err(|error| {
                 tracing::error!(bucket = %bucket.name, %error, "the policy of a bucket cannot be read, so it denies all access");
                 Error::with(
@@ -79,7 +79,7 @@ fn narrowing(ctx: &Context, text: &str) -> Result<Arc<Policy>, Error> {
         return Ok(policy);
     }
 
-    let policy = Policy::parse_of_user(&facts::with_one_account(text)).map_err(|_| {
+    let policy = Policy::parse_of_user(&policy_text::with_one_account(text)).map_err(|_| {
         let message = "Access Denied: the policy of this key or session cannot be read.";
         Error::with(Code::AccessDenied, message)
     })?;
@@ -98,7 +98,7 @@ async fn of_user(ctx: &Context, user: UserId, changed: u64) -> Result<Arc<Vec<Us
     let of_groups = groups.into_iter().map(|group| (format!("group {}", group.name), group.policy));
     let mut policies = Vec::new();
     for (source, text) in [own].into_iter().chain(of_groups).filter(|(_, text)| !text.is_empty()) {
-        let policy = Policy::parse_of_user(&facts::with_one_account(&text)).map_err(|error| {
+        let policy = Policy::parse_of_user(&policy_text::with_one_account(&text)).map_err(|error| {
             tracing::error!(%user, source, %error, "the policy of a user cannot be read, so the user is denied all access");
             Error::with(
                 Code::AccessDenied,

@@ -11,12 +11,12 @@ use quick_xml::escape::escape;
 use s3s::{Body, StdError};
 use vaultaire_storage::source_bucket::{self, AnswerBody};
 
-use super::clients::SourceConnection;
 use crate::accesses::AccessKind;
-use crate::adopted::errors::shown;
 use crate::call::Call;
 use crate::operation::S3Operation;
 use crate::reply::Reply;
+use crate::source_connections::SourceConnection;
+use crate::source_errors::shown;
 
 pub fn reply(call: &Call, source_bucket: &SourceConnection, answer: Response<AnswerBody>) -> Reply {
     let (head, mut body) = answer.into_parts();

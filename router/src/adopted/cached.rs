@@ -5,8 +5,6 @@
 //! source bucket still decides permissions, conditions and headers, and counts an access. With a HEAD instead, the
 //! source bucket's log and its own tiering would take a popular object for an unread one.
 
-pub mod known;
-mod confirmation;
 mod description;
 mod verification;
 
@@ -26,18 +24,19 @@ use vaultaire_storage::error::{Error as StorageError, Source};
 use vaultaire_storage::source_bucket::refusal::SourceError;
 use vaultaire_storage::source_bucket::{self, AnswerBody, SourceRequest, VIA};
 
-use self::confirmation::UnconfirmedRanges;
 use self::description::{CUSTOMER_KEY_PREFIX, Description};
-use self::known::{Knowledge, KnownObjects, ObjectName};
 use self::verification::{ExpectedDigest, Verification};
-use super::clients::SourceConnection;
 use super::request;
 use crate::accesses::AccessKind;
 use crate::caching::Caching;
 use crate::call::{Call, Context};
 use crate::error::Error;
+use crate::known_objects::confirmation::UnconfirmedRanges;
+use crate::known_objects::{Knowledge, KnownObjects, ObjectName};
 use crate::operation::S3Operation;
 use crate::range::{self, RangeSpec};
+use crate::source_connections::SourceConnection;
+use crate::source_errors;
 
 /// For a shorter read, the revalidation would cost as much as the read itself.
 const READ_BYTES_MIN: u64 = 1024;
@@ -226,7 +225,8 @@ impl CachedGet<'_> {
     /// The source bucket's current headers, but for those that describe the range.
     fn headers_of_hit(&self, current: &HeaderMap, candidate: Candidate) -> HeaderMap {
         let Candidate { content, range, checksums, .. } = candidate;
-        let mut headers = request::kept(current, |name| !name.starts_with(CHECKSUM_PREFIX));
+        let mut headers =
+            source_errors::kept_headers(current, |name| !name.starts_with(CHECKSUM_PREFIX));
         headers.extend(checksums);
         headers.insert(CONTENT_LENGTH, HeaderValue::from(range.end - range.start));
         headers.remove(CONTENT_RANGE);
@@ -313,7 +313,7 @@ impl CachedGet<'_> {
     }
 
     fn fetch(&self, object: &Description) -> Fetch {
-        let mut headers = request::kept(&self.call.headers, |name| name == VIA);
+        let mut headers = source_errors::kept_headers(&self.call.headers, |name| name == VIA);
         headers.insert(IF_MATCH, object.etag.clone());
 
         let refetch = Arc::new(Refetch {

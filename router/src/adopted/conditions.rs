@@ -10,13 +10,12 @@ use vaultaire_proto::command::migration::PermitMode;
 use vaultaire_storage::provider::{Provider, Support};
 use vaultaire_storage::source_bucket::{Payload, SourceRequest, histories, listing};
 
-use super::clients::SourceConnection;
-use crate::adopted::errors;
 use crate::call::Call;
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::http_date;
 use crate::operation::S3Operation;
+use crate::source_connections::SourceConnection;
+use crate::{http_date, source_errors};
 
 /// The responses to HEAD for an absent key and for a delete marker.
 const NO_OBJECT: [StatusCode; 2] = [StatusCode::NOT_FOUND, StatusCode::METHOD_NOT_ALLOWED];
@@ -186,12 +185,14 @@ async fn listed(
 ) -> Result<HeaderMap, Error> {
     let found = match version {
         None => {
-            let current = listing::find(&source_bucket.client, key).await.map_err(errors::error)?;
+            let current =
+                listing::find(&source_bucket.client, key).await.map_err(source_errors::error)?;
             current.map(|object| (object.etag, object.size_bytes, object.modified))
         }
         Some(id) => {
-            let history =
-                histories::of_key(&source_bucket.client, key).await.map_err(errors::error)?;
+            let history = histories::of_key(&source_bucket.client, key)
+                .await
+                .map_err(source_errors::error)?;
             let named = history.into_iter().find(|one| one.id.as_deref().unwrap_or("null") == id);
             named.and_then(|object| Some((object.etag?, object.size_bytes, object.modified)))
         }
@@ -203,7 +204,7 @@ async fn listed(
             "The source bucket does not describe this object, so the condition cannot be checked. Try again, or send the request without the condition.",
         )
     })?;
-    let etag = etag.to_string().try_into().map_err(|_| errors::unavailable())?;
+    let etag = etag.to_string().try_into().map_err(|_| source_errors::unavailable())?;
     Ok(HeaderMap::from_iter([
         (ETAG, etag),
         (CONTENT_LENGTH, size_bytes.into()),

@@ -15,11 +15,10 @@ use vaultaire_proto::row::Bucket;
 
 use self::source::{about, read};
 use super::permit::Permit;
-use super::{answer, conditions, forwarded, keys, permissions, request};
+use super::{answer, conditions, forwarded, permissions, request};
 use crate::access::{self, Wanted, actions, new_object, rules};
-use crate::adopted::errors;
 use crate::call::{Call, Context};
-use crate::copy::{self, SOURCE, SourceName};
+use crate::copy_source::{self, SOURCE, SourceName};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::markup::Markup;
@@ -27,7 +26,10 @@ use crate::operation::S3Operation;
 use crate::ops::copy_object::in_place::restores_version;
 use crate::ops::copy_object::{TRIES_MAX, is_failed_condition, replaces};
 use crate::reply::{self, Reply};
-use crate::{attributes, checksum, headers, http_date, s3};
+use crate::{
+    adopted, attributes, checksum, headers, http_date, ops, source_errors, source_keys,
+    source_objects,
+};
 
 const SOURCE_IF_MATCH: &str = "x-amz-copy-source-if-match";
 
@@ -40,7 +42,7 @@ enum SourceChecksum {
 
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let is_adopted = |row: Option<&Bucket>| row.is_some_and(|row| row.rules.adoption.is_some());
-    let mut named = copy::source_name(&call);
+    let mut named = copy_source::source_name(&call);
     let source = match &named {
         Ok(named) if Some(&named.bucket) == call.bucket.as_ref() => call.row.clone(),
         Ok(named) => access::read(ctx, &named.bucket).await?,
@@ -49,9 +51,13 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     if let (Ok(named), Some(source)) = (&mut named, &source) {
         let actions = actions::of(S3Operation::GetObject, named.version.is_some());
         let sent = Wanted::of(&call).with(actions, &named.key);
-        keys::check_spelling(ctx, source, Wanted { version: named.version.as_deref(), ..sent })
-            .await?;
-        keys::normalize_source(&mut call, named, source.rules.keys)?;
+        source_keys::check_spelling(
+            ctx,
+            source,
+            Wanted { version: named.version.as_deref(), ..sent },
+        )
+        .await?;
+        source_keys::normalize_source(&mut call, named, source.rules.keys)?;
     }
 
     let bucket = match call.row.as_ref().is_some_and(|row| row.rules.is_forwarded()) {
@@ -59,7 +65,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         false if is_adopted(source.as_ref()) || is_adopted(call.row.as_ref()) => {
             access::bucket(ctx, &mut call).await?
         }
-        false => return s3::serve_own(ctx, call).await,
+        false => return ops::serve(ctx, call).await,
     };
     let named = named?;
     let actions = actions::of(S3Operation::GetObject, named.version.is_some());
@@ -69,10 +75,8 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     if let Some(source) =
         source.filter(|source| source.rules.is_forwarded() && bucket.rules.is_forwarded())
     {
-        let (from, to) = (
-            ctx.source_buckets.of(ctx, &source).await?,
-            ctx.source_buckets.of(ctx, &bucket).await?,
-        );
+        let (from, to) =
+            (ctx.source_connection(&source).await?, ctx.source_connection(&bucket).await?);
         let may_overwrite = conditions::may_ignore(&to, &call);
         if may_overwrite {
             conditions::check_destination(&to, &call).await?;
@@ -206,7 +210,7 @@ async fn permitted_etag(
     let response = read(ctx, call, named, SourceChecksum::Omit).await?;
     conditions::Expected::of(call).check(response.headers())?;
 
-    response.headers().get(ETAG).cloned().ok_or_else(errors::unavailable)
+    response.headers().get(ETAG).cloned().ok_or_else(source_errors::unavailable)
 }
 
 /// Authorizes the tags that an object keeps when the store edits it.
@@ -220,7 +224,7 @@ async fn check_kept_tags(
         return Ok(());
     }
 
-    let tags = super::tags(ctx, bucket, &named.key, None).await?;
+    let tags = source_objects::tags(ctx, bucket, &named.key, None).await?;
     let headers = call.headers.clone();
     let mut edit = Call { headers, ..about(call, named, call.operation, call.query.clone()) };
     new_object::check_copy(ctx, &mut edit, bucket, (bucket, named), &tags).await
@@ -242,7 +246,7 @@ async fn check_inherited_tags(
 async fn check_source(ctx: &Context, source: &Bucket, wanted: Wanted<'_>) -> Result<(), Error> {
     permissions::check_version(wanted.version)?;
     access::check(ctx, source, wanted).await?;
-    permissions::check_other_readings(ctx, source, wanted).await?;
+    source_keys::check_other_readings(ctx, source, wanted).await?;
     access::check_source_owner(wanted.call, source)
 }
 
@@ -264,14 +268,16 @@ async fn through_node(
     }
 
     let (source, body) = response.into_parts();
-    let mut headers =
-        request::kept(&call.headers, |name| !name.starts_with(SOURCE) && name != "content-md5");
+    let mut headers = source_errors::kept_headers(&call.headers, |name| {
+        !name.starts_with(SOURCE) && name != "content-md5"
+    });
     if !is_part && !replaces(&call, "x-amz-metadata-directive")? {
         let describes = |name: &str| {
             attributes::CONTENT_HEADERS.contains(&name) || name.starts_with("x-amz-meta-")
         };
-        headers = request::kept(&headers, |name| !describes(name));
-        headers.extend(request::kept(&attributes::as_utf8(&source.headers), describes));
+        headers = source_errors::kept_headers(&headers, |name| !describes(name));
+        headers
+            .extend(source_errors::kept_headers(&attributes::as_utf8(&source.headers), describes));
     }
     if inherits_tags {
         headers.remove("x-amz-tagging");
@@ -287,11 +293,11 @@ async fn through_node(
     if source_checksum == SourceChecksum::Keep && !is_part {
         inherit_checksum(&source.headers, &mut headers)?;
     }
-    let size = source.headers.get(CONTENT_LENGTH).ok_or_else(errors::unavailable)?;
+    let size = source.headers.get(CONTENT_LENGTH).ok_or_else(source_errors::unavailable)?;
     headers.insert(CONTENT_LENGTH, size.clone());
     let operation = if is_part { S3Operation::UploadPart } else { S3Operation::PutObject };
     let copy_headers = Some(Box::new(call.headers.clone()));
-    let written = s3::dispatch(
+    let written = adopted::dispatch(
         ctx,
         Call { operation, headers, body, trailers: None, inherits_tags, copy_headers, ..call },
     )
@@ -311,7 +317,7 @@ fn tagging_header(tags: &[(String, String)]) -> Result<HeaderValue, Error> {
     let encoded = tags.iter().map(|(name, value)| {
         format!("{}={}", attributes::url_encode(name), attributes::url_encode(value))
     });
-    Vec::from_iter(encoded).join("&").try_into().map_err(|_| errors::unavailable())
+    Vec::from_iter(encoded).join("&").try_into().map_err(|_| source_errors::unavailable())
 }
 
 /// A composite checksum does not describe a single PUT.
@@ -348,6 +354,6 @@ fn describe(ctx: &Context, root: &str, written: &HeaderMap) -> Reply {
     xml.close(root);
     let mut reply = reply::raw_xml(xml.finish());
     let is_shown = |name: &str| name.starts_with("x-amz-") && !name.starts_with("x-amz-checksum-");
-    reply.headers_mut().extend(request::kept(written, is_shown));
+    reply.headers_mut().extend(source_errors::kept_headers(written, is_shown));
     reply
 }

@@ -10,20 +10,19 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_storage::source_bucket;
 use vaultaire_storage::source_bucket::documents::texts;
 
-use super::clients::SourceConnection;
 use super::conditions::{self, Expected};
 use super::permit::Permit;
 use super::{documents, forwarded, permissions};
 use crate::access::{self, Wanted, actions};
 use crate::accesses::AccessKind;
-use crate::adopted::errors;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::markup::Markup;
 use crate::operation::S3Operation;
 use crate::ops::delete_objects;
 use crate::reply::{self, Reply};
-use crate::{gate, http_date};
+use crate::source_connections::SourceConnection;
+use crate::{gate, http_date, source_errors, source_keys};
 
 const ROOT: &str = "DeleteResult";
 
@@ -50,7 +49,7 @@ pub async fn handle(
     );
     let permit = Permit::acquire(ctx, &call, bucket, &written, mode)
         .await?
-        .ok_or_else(permissions::changing)?;
+        .ok_or_else(source_errors::changing)?;
 
     let mut allowed = Vec::new();
     let mut keys = Vec::new();
@@ -75,9 +74,12 @@ pub async fn handle(
                 document.into(),
             )))
             .await?;
-        let outcome = source_bucket::whole(answer.into_body()).await.map_err(errors::error)?;
-        xml.verbatim(lines(&String::from_utf8_lossy(&outcome)).ok_or_else(errors::unavailable)?);
-        let failed = texts(&outcome, &["Error", "Key"]).map_err(errors::error)?;
+        let outcome =
+            source_bucket::whole(answer.into_body()).await.map_err(source_errors::error)?;
+        xml.verbatim(
+            lines(&String::from_utf8_lossy(&outcome)).ok_or_else(source_errors::unavailable)?,
+        );
+        let failed = texts(&outcome, &["Error", "Key"]).map_err(source_errors::error)?;
         // A request can name several versions of a key, of which only some fail.
         for name in &failed {
             if let Some(place) = keys.iter().position(|key| key.as_str() == name.as_str()) {
@@ -111,12 +113,12 @@ async fn authorize(
 ) -> Result<ObjectKey, Error> {
     let (key, version) = (gate::object_key(&object.key)?, object.version_id.as_deref());
     permissions::check_version(version)?;
-    permissions::check_not_ownership_marker(&bucket.rules.keys.normalize(&key))?;
+    source_keys::check_not_ownership_marker(&bucket.rules.keys.normalize(&key))?;
     let actions = actions::of(S3Operation::DeleteObject, version.is_some());
     let if_match = object.e_tag.as_ref().map(|etag| etag.value());
     let wanted = Wanted { version, if_match, ..Wanted::of(call).with(actions, &key) };
     access::check(ctx, bucket, wanted).await?;
-    permissions::check_other_readings(ctx, bucket, wanted).await?;
+    source_keys::check_other_readings(ctx, bucket, wanted).await?;
     permissions::check_bypass(ctx, bucket, wanted).await?;
     Ok(key)
 }

@@ -12,7 +12,6 @@ use vaultaire_proto::object::ChecksumAlgorithm;
 use vaultaire_proto::object::guards::Retention;
 use vaultaire_storage::source_bucket::{Payload, SourceRequest};
 
-use super::clients::SourceConnection;
 use super::{object_size, request};
 use crate::body::xml;
 use crate::call::{Call, Context};
@@ -20,8 +19,9 @@ use crate::error::Error;
 use crate::markup::Markup;
 use crate::operation::S3Operation;
 use crate::ops::{object_lock as lock_ops, restore_object};
+use crate::source_connections::SourceConnection;
 use crate::tags::{self, Tagged, Tagging};
-use crate::{body_facts, checksum, http_date, object_lock, reply};
+use crate::{body_facts, checksum, http_date, object_lock, reply, source_errors};
 
 pub async fn request<'a>(
     ctx: &Context,
@@ -101,8 +101,9 @@ pub fn with_document(call: &Call, method: Method, document: Bytes) -> SourceRequ
 }
 
 fn take_checksums(headers: &mut HeaderMap) -> HeaderMap {
-    let taken =
-        request::kept(headers, |name| name.starts_with("x-amz-") && name.contains("-checksum-"));
+    let taken = source_errors::kept_headers(headers, |name| {
+        name.starts_with("x-amz-") && name.contains("-checksum-")
+    });
     taken.keys().for_each(|name| _ = headers.remove(name));
     taken
 }

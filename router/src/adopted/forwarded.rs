@@ -9,10 +9,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, Response};
-use tokio::time::sleep;
-use vaultaire_proto::command::migration::Occasion;
 use vaultaire_proto::planted::{self, PlantedFault};
-use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::source_bucket::AdoptionMode;
 use vaultaire_proto::{BucketId, ETag, ObjectKey};
 use vaultaire_storage::source_bucket::AnswerBody;
@@ -20,17 +17,13 @@ use vaultaire_storage::source_bucket::documents::texts;
 
 use super::answer;
 use super::permit::Permit;
-use crate::adopted::permissions;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::migration::{self, MigratingBucket};
 use crate::operation::S3Operation;
-use crate::{headers, limits, markup};
+use crate::{headers, limits, markup, source_errors};
 
 const KEYS_AT_ONCE: usize = 32;
-
-/// An attempt fails if another write of the key gets its row first.
-const ATTEMPTS_MAX: u32 = 16;
 
 type ForwardResult = Result<Response<AnswerBody>, Error>;
 
@@ -92,7 +85,7 @@ pub async fn confirm(
         ) => {
             let is_forwarded = migration::bucket(ctx, bucket).await?.rules.is_forwarded();
             permit.release();
-            is_forwarded.then_some(answer).ok_or_else(permissions::changing)
+            is_forwarded.then_some(answer).ok_or_else(source_errors::changing)
         }
         (_, outcome) => {
             permit.release();
@@ -118,63 +111,19 @@ pub async fn note(
     if !row.rules.adoption.is_some_and(AdoptionMode::tracks_source)
         || planted::is(PlantedFault::ForwardedUnnoted)
     {
-        return row.rules.is_forwarded().then_some(()).ok_or_else(permissions::changing);
+        return row.rules.is_forwarded().then_some(()).ok_or_else(source_errors::changing);
     }
 
     // The write may have begun before the bucket had these normalization rules.
     let keys = Vec::from_iter(keys.iter().map(|key| row.rules.keys.normalize(key)));
     let bucket = MigratingBucket::open(ctx, row).await?;
-    let notes = Vec::from_iter(keys.iter().map(|key| note_key(&bucket, key, etag, version)));
+    let notes =
+        Vec::from_iter(keys.iter().map(|key| migration::note_key(&bucket, key, etag, version)));
     let counted: Result<Vec<bool>, _> =
         stream::iter(notes).buffer_unordered(KEYS_AT_ONCE).try_collect().await;
     match counted.inspect_err(|error| tracing::warn!(%error, "a write to a source bucket was not recorded in the metadata"))
     {
         Ok(counted) if !counted.contains(&false) => Ok(()),
-        Ok(_) | Err(_) => Err(permissions::changing()),
+        Ok(_) | Err(_) => Err(source_errors::changing()),
     }
-}
-
-/// Records the write of one key. Returns false if it must not be acknowledged, as when the key was changed in the
-/// cluster meanwhile.
-pub async fn note_key(
-    bucket: &MigratingBucket,
-    key: &ObjectKey,
-    etag: Option<ETag>,
-    version: Option<&str>,
-) -> Result<bool, Error> {
-    if bucket.is_versioned() {
-        // A bucket that does not normalize keys does not know which spelling the source bucket has written.
-        let other = KeyRules::ALL.normalize(key);
-        return Ok(Box::pin(bucket.follow_versions(key, version)).await?
-            && (other == *key || Box::pin(bucket.follow_versions(&other, version)).await?));
-    }
-
-    let mut counts = false;
-    for attempt in 1..=ATTEMPTS_MAX {
-        let observation = bucket.look(key).await?;
-        if counts && observation.is_explained() {
-            break;
-        }
-        if !bucket.commit_observation(&observation, Occasion::Forwarded { etag }).await? {
-            sleep(limits::BACKOFF_FIRST * attempt).await;
-            continue;
-        }
-        // The row of an object that is still at the source bucket follows the source bucket, even if its tags were
-        // changed here.
-        counts |= observation.pending_write_back.is_none()
-            || observation.head.as_ref().is_some_and(|head| head.is_original());
-        // A deletion leaves nothing that a compare-and-set could see, so a new row needs a second look.
-        if observation.pending_write_back.is_some()
-            || observation.head.is_some()
-            || observation.found.is_none()
-        {
-            break;
-        }
-    }
-    // Once the migration is finishing, no new row may refer to an object in the source bucket.
-    Ok(counts
-        && !matches!(
-            bucket.mode_now().await?,
-            None | Some(AdoptionMode::Finishing | AdoptionMode::Finished)
-        ))
 }

@@ -5,14 +5,13 @@ use vaultaire_proto::Rejection;
 use vaultaire_storage::provider::Provider;
 use vaultaire_storage::source_bucket::uploads;
 
-use super::clients::SourceConnection;
-use crate::adopted::errors;
 use crate::body::part_list::PartList;
 use crate::body::xml;
 use crate::call::Call;
-use crate::checksum;
 use crate::error::Error;
 use crate::ops::complete_multipart_upload::object_size;
+use crate::source_connections::SourceConnection;
+use crate::{checksum, source_errors};
 
 pub async fn check(
     source_bucket: &SourceConnection,
@@ -27,7 +26,7 @@ pub async fn check(
     let PartList(listed) = xml::parse(checksum::unnamed_in_xml(document).as_bytes())?;
     let id = call.query.get("uploadId").unwrap_or_default();
     let stored = uploads::part_sizes(&source_bucket.client, call.object_key()?.as_str(), id).await;
-    let stored = stored.map_err(errors::error)?;
+    let stored = stored.map_err(source_errors::error)?;
 
     // The store itself reports an unknown part, or an upload that has ended.
     let total_bytes = listed

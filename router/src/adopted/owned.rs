@@ -17,19 +17,19 @@ use vaultaire_proto::{Consistency, ObjectKey};
 use vaultaire_storage::source_bucket::SourceRequest;
 
 use super::table::{self, Way};
-use super::{permissions, versions};
+use super::versions;
 use crate::access::{self, Wanted};
 use crate::adopted::originals::read_original;
-use crate::adopted::permissions::changing;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::migration::evidence::CopyCheck;
 use crate::migration::{self, MigratingBucket};
 use crate::operation::S3Operation;
-use crate::ops::get_object;
+use crate::ops::{self, get_object};
 use crate::reply::Reply;
-use crate::{commit, limits, lookup, s3};
+use crate::source_errors::changing;
+use crate::{adopted, commit, limits, lookup, source_keys, source_objects};
 
 /// How long a failed GET spends on confirming the damage and reverting the move.
 const REVERT_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -38,7 +38,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Resul
     let writes = table::way(call.operation) == Way::Write;
     if writes && bucket.rules.adoption == Some(AdoptionMode::Closing) {
         call.row = Some(wait_for_closing(ctx, &bucket).await?);
-        return s3::dispatch(ctx, call).await;
+        return adopted::dispatch(ctx, call).await;
     }
 
     discover_unlisted(ctx, &call, &bucket).await?;
@@ -74,7 +74,7 @@ async fn discover_unlisted(ctx: &Arc<Context>, call: &Call, bucket: &Bucket) -> 
         }
         // Deleting a newer object must not uncover an unlisted one.
         S3Operation::DeleteObject => {}
-        _ if versions::selected(ctx, bucket, key, version).await?.is_some() => return Ok(()),
+        _ if source_objects::selected(ctx, bucket, key, version).await?.is_some() => return Ok(()),
         _ => {}
     }
 
@@ -82,29 +82,7 @@ async fn discover_unlisted(ctx: &Arc<Context>, call: &Call, bucket: &Bucket) -> 
         // The operation refuses the request itself.
         Err(error) if error.status() == StatusCode::FORBIDDEN => Ok(()),
         Err(error) => Err(error),
-        Ok(()) => discover(ctx, bucket, key, version).await,
-    }
-}
-
-/// Indexes the key's unlisted object in a migrating bucket, if it has one.
-pub async fn discover(
-    ctx: &Arc<Context>,
-    bucket: &Bucket,
-    key: &ObjectKey,
-    version: Option<&str>,
-) -> Result<(), Error> {
-    if !bucket.rules.adoption.is_some_and(AdoptionMode::tracks_source) {
-        return Ok(());
-    }
-    MigratingBucket::open(ctx, bucket.clone()).await?.discover(key, version).await
-}
-
-/// Refuses a write to an adopted bucket unless the catalog is authoritative for it and no rollback is ending that.
-/// The shard rejects a command that was prepared under another mode than its own.
-pub fn check_writable(bucket: &Bucket) -> Result<(), Error> {
-    match bucket.rules.is_forwarded() || bucket.rules.adoption == Some(AdoptionMode::Closing) {
-        true => Err(changing()),
-        false => Ok(()),
+        Ok(()) => migration::discover(ctx, bucket, key, version).await,
     }
 }
 
@@ -141,10 +119,10 @@ async fn is_for_source(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<bo
         return Ok(false);
     }
     access::check(ctx, bucket, Wanted::of(call)).await?;
-    permissions::check_other_readings(ctx, bucket, Wanted::of(call)).await?;
+    source_keys::check_other_readings(ctx, bucket, Wanted::of(call)).await?;
     let query = vec![("max-parts", "1"), ("uploadId", id)];
     let request = SourceRequest { key: key.as_str(), query, ..SourceRequest::default() };
-    match ctx.source_buckets.of(ctx, bucket).await?.send(request).await {
+    match ctx.source_connection(bucket).await?.send(request).await {
         Err(error) if error.status().is_server_error() => Err(error),
         // The cluster's key may write parts without the right to list them.
         Err(error) => Ok(error.status() == StatusCode::FORBIDDEN),
@@ -154,15 +132,9 @@ async fn is_for_source(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<bo
 
 async fn write(ctx: &Arc<Context>, call: Call, bucket: &Bucket) -> Result<Reply, Error> {
     if call.operation != S3Operation::DeleteObject {
-        check_key(ctx, &call, bucket).await?;
+        source_keys::check_key(ctx, &call, bucket).await?;
     }
-    s3::serve_own(ctx, call).await
-}
-
-/// A rollback may write the object to the source bucket, so its key needs the permissions that it would need there.
-pub async fn check_key(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<(), Error> {
-    call.key.as_ref().map_or(Ok(()), permissions::check_not_ownership_marker)?;
-    permissions::check_other_readings(ctx, bucket, Wanted::of(call)).await
+    ops::serve(ctx, call).await
 }
 
 async fn read(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Result<Reply, Error> {
@@ -191,7 +163,7 @@ async fn read(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Result<Repl
     let outcome = if call.operation == S3Operation::GetObject {
         Box::pin(get_with_fallback(ctx, &mut call, &bucket)).await
     } else {
-        s3::serve_own(ctx, call).await
+        ops::serve(ctx, call).await
     };
     // A rollback removes the rows, so this result may be wrong if one has ended meanwhile.
     match (key.is_none() || outcome.is_err())

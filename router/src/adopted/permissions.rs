@@ -1,13 +1,9 @@
 //! The additional permission checks for requests that are forwarded to an adopted bucket's source bucket. That store
 //! sees only the cluster's access key, and may interpret object keys and headers differently.
 
-use std::collections::BTreeSet;
-
 use tokio::time::Instant;
-use vaultaire_proto::ObjectKey;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::source_bucket::AdoptionMode;
-use vaultaire_storage::source_bucket::ownership_marker;
 
 use crate::access::{self, Wanted};
 use crate::call::{Call, Context};
@@ -15,18 +11,20 @@ use crate::encryption::{KMS_KEY, customer};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::operation::S3Operation;
-use crate::{acl, gate, limits, object_lock};
+use crate::{acl, key_readings, limits, object_lock, source_errors, source_keys};
 
 pub async fn to_read(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
     let bucket = access::bucket(ctx, call).await?;
     let wanted = Wanted::of(call);
     check_version(wanted.version)?;
-    check_other_readings(ctx, &bucket, wanted).await?;
+    source_keys::check_other_readings(ctx, &bucket, wanted).await?;
     if let Some((folder, rest)) =
         call.query.get("prefix").and_then(|prefix| prefix.rsplit_once('/'))
         && call.key.is_none()
     {
-        for folder in readings(&format!("{folder}/")).ok_or_else(leaves_bucket)? {
+        for folder in
+            key_readings::readings(&format!("{folder}/")).ok_or_else(key_readings::leaves_bucket)?
+        {
             let prefix = format!("{folder}{rest}");
             access::check(ctx, &bucket, Wanted { prefix: Some(&prefix), ..wanted }).await?;
         }
@@ -40,7 +38,7 @@ pub async fn to_read(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
 pub async fn to_write(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
     let bucket = to_read(ctx, call).await?;
     check_shared(call, &bucket)?;
-    call.key.as_ref().map_or(Ok(()), check_not_ownership_marker)?;
+    call.key.as_ref().map_or(Ok(()), source_keys::check_not_ownership_marker)?;
     acl::of_new(ctx, call, &bucket).await?;
     let wanted = Wanted::of(call);
     // The cluster's access key may use any KMS key of its account, so naming one needs the permission to set
@@ -73,16 +71,6 @@ pub async fn confirm(
     access::confirm(ctx, call, &now, began).await
 }
 
-pub fn check_not_ownership_marker(key: &ObjectKey) -> Result<(), Error> {
-    match key.as_str() == ownership_marker::KEY {
-        true => Err(Error::with(
-            Code::AccessDenied,
-            "Access Denied: this key is the cluster's ownership marker.",
-        )),
-        false => Ok(()),
-    }
-}
-
 /// The source bucket of a migrating bucket still gets restores, and the rest of uploads that were begun there.
 fn check_shared(call: &Call, bucket: &Bucket) -> Result<(), Error> {
     let continues = call.query.has("uploadId") || call.operation == S3Operation::RestoreObject;
@@ -96,7 +84,7 @@ fn check_shared(call: &Call, bucket: &Bucket) -> Result<(), Error> {
             ),
         )),
         Some(mode) if continues || !mode.is_owned() => Ok(()),
-        Some(_) | None => Err(changing()),
+        Some(_) | None => Err(source_errors::changing()),
     }
 }
 
@@ -116,75 +104,7 @@ pub async fn check_bypass(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) ->
     }
     let wanted = Wanted { actions: &["s3:BypassGovernanceRetention"], ..wanted };
     access::check(ctx, bucket, wanted).await?;
-    check_other_readings(ctx, bucket, wanted).await
-}
-
-/// A store or a proxy may resolve `a/../b` to `b`, so the request needs permission on that key too.
-pub async fn check_other_readings(
-    ctx: &Context,
-    bucket: &Bucket,
-    wanted: Wanted<'_>,
-) -> Result<(), Error> {
-    let Some(key) = wanted.key else { return Ok(()) };
-    for other in other_readings(key.as_str())? {
-        access::check(ctx, bucket, Wanted { key: Some(&gate::object_key(&other)?), ..wanted })
-            .await?;
-    }
-    Ok(())
-}
-
-/// Refuses a key that may be taken for the bucket itself, or for something outside it.
-pub fn other_readings(key: &str) -> Result<BTreeSet<String>, Error> {
-    readings(key).filter(|others| !others.contains("")).ok_or_else(leaves_bucket)
-}
-
-fn leaves_bucket() -> Error {
-    Error::with(
-        Code::InvalidArgument,
-        "In an adopted bucket, dots and slashes in a key must not resolve to the bucket root or \
-         above; request such a key from the source bucket directly.",
-    )
-}
-
-/// The other paths that a store may resolve this one to. None: one of them is outside the bucket.
-fn readings(path: &str) -> Option<BTreeSet<String>> {
-    let is_odd = |segment: &str| ["", ".", ".."].contains(&segment);
-    let mut others = BTreeSet::new();
-    if !path.strip_suffix('/').unwrap_or(path).split(['/', '\\']).any(is_odd) {
-        return Some(others);
-    }
-    for spelling in [path.to_owned(), path.replace('\\', "/")] {
-        let merged = without_empty_segments(&spelling);
-        let resolved = without_dots(&spelling)?;
-        others.extend([
-            without_empty_segments(&resolved),
-            without_dots(&merged)?,
-            resolved,
-            merged,
-        ]);
-    }
-    others.remove(path);
-    Some(others)
-}
-
-fn without_empty_segments(path: &str) -> String {
-    path.split_inclusive('/').filter(|segment| *segment != "/").collect()
-}
-
-fn without_dots(path: &str) -> Option<String> {
-    let mut kept = Vec::new();
-    for segment in path.split_inclusive('/') {
-        match segment.trim_end_matches('/') {
-            "." => {}
-            ".." => _ = kept.pop()?,
-            _ => kept.push(segment),
-        }
-    }
-    Some(kept.concat())
-}
-
-pub fn changing() -> Error {
-    Error::slow_down("The bucket's migration is in a cutover; send the request again.")
+    source_keys::check_other_readings(ctx, bucket, wanted).await
 }
 
 #[cfg(test)]
@@ -204,10 +124,10 @@ mod tests {
             ("a//../b", &["a/../b", "a/b", "b"]),
             ("a/..\\b", &["a/../b", "b"]),
         ] {
-            assert_eq!(Vec::from_iter(other_readings(key).unwrap()), others, "{key}");
+            assert_eq!(Vec::from_iter(key_readings::other_readings(key).unwrap()), others, "{key}");
         }
         for key in ["/", ".", "..", "a/..", "../other/key", "a/../../other", "/../x", "..\\x"] {
-            assert!(other_readings(key).is_err(), "{key}");
+            assert!(key_readings::other_readings(key).is_err(), "{key}");
         }
     }
 }

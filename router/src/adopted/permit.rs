@@ -28,12 +28,11 @@ use vaultaire_proto::{
 };
 use vaultaire_storage::backoff::Backoff;
 
-use crate::adopted::permissions;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::request_id::{self, ScopedRequestId};
-use crate::{commit, limits, migration};
+use crate::{commit, limits, migration, source_errors};
 
 const RENEWED_EVERY: Duration = Duration::from_millis(PERMIT_MS / 4);
 
@@ -164,7 +163,7 @@ impl PermitRecord {
                 _ => return Ok(true),
             }
         }
-        Err(permissions::changing())
+        Err(source_errors::changing())
     }
 
     /// Waits while another permit excludes this one.
@@ -230,7 +229,7 @@ pub async fn wait_for_cutover(ctx: &Context, mut bucket: Bucket) -> Result<Bucke
             break;
         }
         if Instant::now() >= deadline {
-            return Err(permissions::changing());
+            return Err(source_errors::changing());
         }
 
         sleep(limits::BACKOFF_MAX).await;

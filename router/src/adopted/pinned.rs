@@ -12,13 +12,13 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::state::pending_write_back::needs_write_back;
 use vaultaire_storage::source_bucket::{AnswerBody, SourceRequest, VIA};
 
-use super::clients::SourceConnection;
-use super::{cached, request};
+use super::cached;
 use crate::access::{self, Existing, Wanted};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::operation::S3Operation;
-use crate::{headers, http_date, limits};
+use crate::source_connections::SourceConnection;
+use crate::{headers, http_date, limits, source_errors, source_objects};
 
 /// The resolution of `Last-Modified`.
 pub(super) const TIMESTAMP_RESOLUTION: Duration = Duration::from_secs(1);
@@ -87,7 +87,7 @@ async fn attempt(
         Some(row) => row.attributes.tags.clone(),
         None => {
             let (tags, headers) =
-                super::source_tags(source_bucket, call.object_key()?, version).await?;
+                source_objects::source_tags(source_bucket, call.object_key()?, version).await?;
             let versions = version_id(&headers).zip(before.as_ref().and_then(version_id));
             if versions.is_some_and(|(tagged, seen)| tagged != seen) {
                 return Ok(None);
@@ -121,7 +121,7 @@ async fn head(
         method: Method::HEAD,
         key: call.object_key()?.as_str(),
         query: Vec::from_iter(version.map(|id| ("versionId", id))),
-        headers: request::kept(&call.headers, is_needed),
+        headers: source_errors::kept_headers(&call.headers, is_needed),
         ..SourceRequest::default()
     };
 

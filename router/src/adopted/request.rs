@@ -2,13 +2,13 @@
 //! listed here are forwarded, because one that a store adds later may need a permission that nothing checks yet.
 
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
-use http::{HeaderMap, HeaderValue, Method};
+use http::{HeaderValue, Method};
 use vaultaire_storage::source_bucket::{Payload, SourceRequest, VIA};
 
-use crate::attributes;
 use crate::call::Call;
 use crate::gate::table;
 use crate::operation::S3Operation;
+use crate::{attributes, source_errors};
 
 /// The gate has checked that each belongs to its operation.
 const PARAMETERS: [&str; 40] = [
@@ -92,7 +92,7 @@ const HEADER_KINDS: [&str; 4] =
 pub fn of(call: &Call, method: Method) -> SourceRequest<'_> {
     let counts =
         |name: &str| PARAMETERS.contains(&name) && !table::is_ignored(call.operation, name);
-    let mut headers = kept(&call.headers, |name| {
+    let mut headers = source_errors::kept_headers(&call.headers, |name| {
         HEADERS.contains(&name)
             || attributes::CONTENT_HEADERS.contains(&name)
             || HEADER_KINDS.iter().any(|kind| name.starts_with(kind))
@@ -128,10 +128,4 @@ pub fn to_read<'a>(call: &'a Call, version: Option<&'a str>) -> SourceRequest<'a
         request.query.push(("versionId", id));
     }
     request
-}
-
-/// The headers with certain names.
-pub fn kept(headers: &HeaderMap, is_kept: impl Fn(&str) -> bool) -> HeaderMap {
-    let kept = headers.iter().filter(|(name, _)| is_kept(name.as_str()));
-    kept.map(|(name, value)| (name.clone(), value.clone())).collect()
 }

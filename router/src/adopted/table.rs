@@ -2,9 +2,8 @@
 //! refused. The cluster holds the access settings, and the source bucket holds the objects. No setting of the source
 //! bucket is ever written.
 
-use crate::error::Error;
-use crate::error::code::Code;
 use crate::operation::S3Operation;
+use crate::source_errors::Unsupported;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
@@ -16,15 +15,7 @@ pub enum Way {
     Write,
     /// A copy, whose source, destination or both may be adopted.
     Copy,
-    Refused(Reason),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
-    Setting,
-    Deletion,
-    AccessList,
-    Form,
+    Refused(Unsupported),
 }
 
 pub fn way(operation: S3Operation) -> Way {
@@ -68,12 +59,12 @@ pub fn way(operation: S3Operation) -> Way {
         | Op::PutObjectLockConfiguration
         | Op::PutBucketNotificationConfiguration
         | Op::PutBucketReplication
-        | Op::DeleteBucketReplication => Way::Refused(Reason::Setting),
-        Op::DeleteBucket => Way::Refused(Reason::Deletion),
+        | Op::DeleteBucketReplication => Way::Refused(Unsupported::Setting),
+        Op::DeleteBucket => Way::Refused(Unsupported::Deletion),
         Op::PutObjectAcl | Op::PutBucketOwnershipControls | Op::DeleteBucketOwnershipControls => {
-            Way::Refused(Reason::AccessList)
+            Way::Refused(Unsupported::AccessList)
         }
-        Op::PostObject => Way::Refused(Reason::Form),
+        Op::PostObject => Way::Refused(Unsupported::Form),
         Op::ListBuckets
         | Op::CreateBucket
         | Op::HeadBucket
@@ -111,31 +102,5 @@ pub fn way(operation: S3Operation) -> Way {
         | Op::GetBucketReplication
         | Op::Replicate
         | Op::Sts => Way::Here,
-    }
-}
-
-impl Reason {
-    pub fn error(self) -> Error {
-        let (code, message) = match self {
-            Self::Setting => (
-                Code::NotImplemented,
-                "The bucket is adopted, so this setting belongs to the source bucket; change it \
-                 there, or here after its migration. Nothing was changed.",
-            ),
-            Self::Deletion => (
-                Code::InvalidBucketState,
-                "The bucket is adopted; an operator can detach it with `vaultaire unadopt`. Nothing was deleted.",
-            ),
-            Self::AccessList => (
-                Code::AccessControlListNotSupported,
-                "An adopted bucket does not support ACLs; use a policy.",
-            ),
-            Self::Form => (
-                Code::NotImplemented,
-                "An adopted bucket does not support POST uploads, because the source needs the \
-                 length in advance; use a presigned PUT.",
-            ),
-        };
-        Error::with(code, message)
     }
 }

@@ -17,7 +17,6 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 use vaultaire_storage::source_bucket::{AnswerBody, Payload, SourceRequest};
 
-use super::clients::SourceConnection;
 use super::permit::Permit;
 use super::{permissions, request};
 use crate::accesses::AccessKind;
@@ -27,6 +26,8 @@ use crate::checksum::{self, AnnouncedChecksum};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::operation::S3Operation;
+use crate::source_connections::SourceConnection;
+use crate::source_errors;
 
 /// The size of the chunks before a trailer. MinIO takes none above 16 MiB.
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -122,7 +123,7 @@ async fn pump(
         let keys = [call.object_key()?.clone()];
         *permit = Permit::acquire(ctx, call, bucket, &keys, PermitMode::Shared)
             .await?
-            .ok_or_else(permissions::changing)?;
+            .ok_or_else(source_errors::changing)?;
     }
 
     let finish = async {

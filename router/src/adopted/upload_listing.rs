@@ -7,11 +7,11 @@ use http::header::CONTENT_LENGTH;
 use vaultaire_storage::provider::Provider;
 use vaultaire_storage::source_bucket::{self, AnswerBody, uploads};
 
-use super::clients::SourceConnection;
-use crate::adopted::errors;
 use crate::call::Call;
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::source_connections::SourceConnection;
+use crate::source_errors;
 
 pub async fn confirm(
     call: &Call,
@@ -27,9 +27,10 @@ pub async fn confirm(
     }
 
     let (mut head, body) = listing.into_parts();
-    let document = source_bucket::whole(body).await.map_err(errors::error)?;
-    let own =
-        uploads::without_foreign(&source_bucket.client, &document).await.map_err(errors::error)?;
+    let document = source_bucket::whole(body).await.map_err(source_errors::error)?;
+    let own = uploads::without_foreign(&source_bucket.client, &document)
+        .await
+        .map_err(source_errors::error)?;
     let own = own.ok_or_else(|| {
         let why =
             "The source's server has too many open uploads. Repeat the request with a prefix.";

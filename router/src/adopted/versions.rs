@@ -4,10 +4,9 @@
 use std::sync::Arc;
 
 use http::HeaderMap;
-use vaultaire_proto::ObjectKey;
 use vaultaire_proto::command::migration::Occasion;
 use vaultaire_proto::object::{Version, VersionEntry};
-use vaultaire_proto::row::{Bucket, Versioning};
+use vaultaire_proto::row::Bucket;
 
 use crate::access::{self, Wanted};
 use crate::adopted::originals;
@@ -17,19 +16,7 @@ use crate::error::code::Code;
 use crate::migration::{self, MigratingBucket};
 use crate::operation::S3Operation;
 use crate::reply::Reply;
-use crate::{headers, object_lock, ops, query};
-
-/// The entry that a request names. An invalid version id names none, and the operation refuses it.
-pub async fn selected(
-    ctx: &Context,
-    bucket: &Bucket,
-    key: &ObjectKey,
-    version: Option<&str>,
-) -> Result<Option<VersionEntry>, Error> {
-    let version = version.filter(|_| bucket.versioning != Versioning::Off);
-    let Ok(selector) = query::version(version) else { return Ok(None) };
-    migration::entry(ctx, bucket.id, key, selector).await
-}
+use crate::{headers, object_lock, ops, source_objects};
 
 /// The version that a request names, if it is an original.
 pub async fn original(
@@ -37,7 +24,9 @@ pub async fn original(
     call: &Call,
     bucket: &Bucket,
 ) -> Result<Option<Version>, Error> {
-    let entry = selected(ctx, bucket, call.object_key()?, call.query.get("versionId")).await?;
+    let entry =
+        source_objects::selected(ctx, bucket, call.object_key()?, call.query.get("versionId"))
+            .await?;
     Ok(entry.and_then(VersionEntry::object).filter(Version::is_original))
 }
 
@@ -74,7 +63,8 @@ pub async fn read(
 /// Reads the requested version from the source bucket, after a read of the cluster's copy has failed.
 pub async fn read_moved(ctx: &Context, call: &mut Call, bucket: &Bucket) -> Option<Reply> {
     let key = call.key.as_ref()?;
-    let entry = selected(ctx, bucket, key, call.query.get("versionId")).await.ok()??;
+    let entry =
+        source_objects::selected(ctx, bucket, key, call.query.get("versionId")).await.ok()??;
     let moved = entry.object().filter(|version| version.id.is_imported())?;
 
     call.row = Some(bucket.clone());

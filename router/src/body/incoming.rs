@@ -19,7 +19,7 @@ use tokio_util::sync::PollSemaphore;
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::boxed;
-use crate::limits;
+use crate::{limits, memory_budget};
 
 /// Wraps the body of a request. The second value gives access to its unread remainder.
 pub fn guard(body: Body, budget: &Arc<Semaphore>) -> (Body, UnreadBody) {
@@ -127,7 +127,7 @@ impl http_body::Body for GuardedBody {
                 other => return Poll::Ready(other),
             }
         }
-        let cost = permits(this.pending.as_ref().map_or(0, Bytes::len));
+        let cost = memory_budget::permits(this.pending.as_ref().map_or(0, Bytes::len));
         match this.budget.poll_acquire_many(cx, cost) {
             Poll::Ready(Some(permit)) => this.held = Some(permit),
             // The semaphore is never closed.
@@ -137,7 +137,7 @@ impl http_body::Body for GuardedBody {
                     Box::pin(tokio::time::sleep(limits::IN_FLIGHT_PATIENCE))
                 });
                 ready!(budget_timeout.as_mut().poll(cx));
-                return Poll::Ready(Some(Err(this.abandon(memory_exhausted()))));
+                return Poll::Ready(Some(Err(this.abandon(memory_budget::memory_exhausted()))));
             }
         }
         this.budget_timeout = None;
@@ -173,33 +173,6 @@ impl GuardedBody {
         *self.unread.cause.lock() = Some(cause.clone());
         boxed(cause)
     }
-}
-
-/// The error for a request that waited too long for its share of the memory budget.
-pub fn memory_exhausted() -> Error {
-    Error::slow_down("Too many bytes of requests are in memory; try again in a second.")
-}
-
-/// Acquires a share of a memory budget, or fails with `SlowDown` after a timeout.
-pub async fn acquire_share(
-    budget: &Arc<Semaphore>,
-    bytes: usize,
-) -> Result<OwnedSemaphorePermit, Error> {
-    // This cannot overtake a waiting request, since released permits go to the waiters first.
-    if let Ok(permit) = Arc::clone(budget).try_acquire_many_owned(permits(bytes)) {
-        return Ok(permit);
-    }
-    let permit = budget.clone().acquire_many_owned(permits(bytes));
-    match Box::pin(tokio::time::timeout(limits::IN_FLIGHT_PATIENCE, permit)).await {
-        Ok(Ok(permit)) => Ok(permit),
-        Ok(Err(_)) | Err(_) => Err(memory_exhausted()),
-    }
-}
-
-/// One permit per byte, but at most 1 MiB for a chunk, so that it fits a small budget.
-pub fn permits(bytes: usize) -> u32 {
-    const CHUNK_MAX: usize = 1024 * 1024;
-    u32::try_from(bytes.min(CHUNK_MAX)).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]
@@ -248,7 +221,7 @@ mod tests {
         let error = body.next().await.unwrap().unwrap_err();
         assert!(error.to_string().starts_with("SlowDown"), "{error}");
         assert!(unread.cause().unwrap().is(Code::SlowDown));
-        assert!(acquire_share(&budget, 1).await.unwrap_err().is(Code::SlowDown));
+        assert!(memory_budget::acquire_share(&budget, 1).await.unwrap_err().is(Code::SlowDown));
     }
 
     #[tokio::test(start_paused = true)]

@@ -4,7 +4,6 @@
 //! that the repair worker replaces them.
 
 pub mod excerpt;
-pub mod read_shares;
 
 use std::ops::Range;
 use std::pin::pin;
@@ -12,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use excerpt::{Excerpt, Segment};
 use futures::future::poll_immediate;
 use futures::{FutureExt, StreamExt};
 use http_body::Frame;
@@ -32,13 +32,12 @@ use vaultaire_storage::pipeline::decode::Decoder;
 use vaultaire_storage::pipeline::encrypt::MasterKey;
 use vaultaire_storage::pipeline::verify::Damage;
 
-use crate::body::incoming::acquire_share;
 use crate::caching::Caching;
 use crate::call::Context;
-use crate::error::Error;
 use crate::limits;
+use crate::memory_budget::acquire_share;
 use crate::promotion::ReadMeter;
-use excerpt::{Excerpt, Segment};
+use crate::read_shares;
 
 /// The bytes as the body of a response.
 pub async fn body(ctx: &Arc<Context>, mut excerpt: Excerpt) -> Result<Body, StorageError> {
@@ -103,12 +102,7 @@ impl AsRef<[u8]> for BudgetedBytes {
 }
 
 async fn reserve(ctx: &Context, bytes: usize) -> Result<OwnedSemaphorePermit, StorageError> {
-    acquire_share(&ctx.budget_out, bytes).await.map_err(in_storage)
-}
-
-/// The error keeps its S3 form inside, which is restored when it is sent to the client.
-fn in_storage(error: Error) -> StorageError {
-    StorageError::Body { source: Box::new(error) }
+    acquire_share(&ctx.budget_out, bytes).await.map_err(read_shares::in_storage)
 }
 
 /// When the share of the memory budget is acquired.

@@ -4,7 +4,7 @@
 use s3s::dto;
 use s3s::xml::{DeError, DeResult, Deserialize, DeserializeContent, Deserializer};
 
-use crate::body::xml::skip;
+use crate::markup;
 
 #[derive(Debug)]
 pub struct PartList(pub Vec<dto::CompletedPart>);
@@ -20,7 +20,7 @@ impl<'xml> Deserialize<'xml> for PartList {
                     return Ok(());
                 }
 
-                skip(xml)
+                markup::skip_element(xml)
             })
         })?;
 

@@ -23,7 +23,6 @@ use vaultaire_storage::pipeline::compress::{self, CompressedSlot};
 use vaultaire_storage::pipeline::encrypt::{self, MasterKey};
 use vaultaire_storage::pipeline::hash::{SumsSlot, hashed};
 
-use crate::body::trailers::Trailers;
 use crate::body::{replicate, verify};
 use crate::call::{Call, Context};
 use crate::checksum::{self, AnnouncedChecksum};
@@ -32,6 +31,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::limits;
+use crate::trailers::Trailers;
 
 /// A blob that is stored but not yet in the catalog.
 #[derive(Debug)]
@@ -477,4 +477,11 @@ fn bounded(
         }
         Ok(chunk)
     }))
+}
+
+/// Forgets the write epoch if the shard reported it as closed. The next write opens another.
+pub fn forget_closed(ctx: &Context, error: &Error, written: &UncommittedBlob) {
+    if error.closes_epoch() {
+        ctx.epochs.forget(&written.lease.key);
+    }
 }

@@ -5,11 +5,11 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use vaultaire_proto::object::ChecksumAlgorithm;
 use vaultaire_storage::pipeline::checksum::Sums;
 
-use crate::body::trailers::Trailers;
 use crate::call::Call;
 use crate::checksum::{self, AnnouncedChecksum};
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::trailers::Trailers;
 
 /// The length of the payload. An aws-chunked request has a header of its own for it.
 pub fn announced_length(call: &Call) -> Result<Option<u64>, Error> {

@@ -3,17 +3,16 @@
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use s3s::Body;
-use s3s::xml::{DeError, DeResult, Deserialize, Deserializer};
+use s3s::xml::{Deserialize, Deserializer};
 use tokio::time::Instant;
 use vaultaire_storage::pipeline::checksum::Digests;
 
-use crate::body::incoming::memory_exhausted;
 use crate::body::{elements, rewrite, verify};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::limits;
-use crate::{access, checksum};
+use crate::memory_budget::memory_exhausted;
+use crate::{access, checksum, limits};
 
 /// Reads the body as `T`. Returns `None` if it is empty.
 pub async fn read<T>(ctx: &Context, call: &mut Call) -> Result<Option<T>, Error>
@@ -32,16 +31,6 @@ where
     let value = parse(bytes)?;
     elements::check(bytes)?;
     Ok(value)
-}
-
-/// Skips the content of the current element, for documents that s3s has no fitting type for.
-pub fn skip(xml: &mut Deserializer<'_>) -> DeResult {
-    skip_levels(xml, limits::XML_SKIPPED_DEPTH_MAX)
-}
-
-fn skip_levels(xml: &mut Deserializer<'_>, levels: u8) -> DeResult {
-    let levels = levels.checked_sub(1).ok_or(DeError::UnexpectedStart)?;
-    xml.for_each_element(|xml, _| skip_levels(xml, levels))
 }
 
 /// Parses a whole document.

@@ -1,13 +1,13 @@
 //! Converts errors of the lower layers to S3 errors. Each rejection and error class is matched by
 //! name, so that a new one cannot be forgotten.
 
+use http::StatusCode;
 use s3s::StdError;
 use vaultaire_proto::{CatalogError, Rejection};
 use vaultaire_storage::error::{Class, Error as StorageError};
 
 use super::Error;
 use super::code::Code;
-use crate::encryption::named;
 
 impl From<Rejection> for Error {
     fn from(rejection: Rejection) -> Self {
@@ -106,7 +106,7 @@ impl Error {
                 Self::with(Code::InvalidBucketState, rejection.to_string())
             }
             Rejection::NoSuchNamedKey => {
-                named::not_found("of this name; `vaultaire encryption key list` shows all")
+                no_such_named_key("of this name; `vaultaire encryption key list` shows all")
             }
             Rejection::StaleConfig | Rejection::ConfigAhead => Self::slow_down(
                 "The object or its bucket's configuration is changing; try again in a second.",
@@ -275,9 +275,14 @@ pub(crate) fn boxed(error: Error) -> StdError {
     Box::new(error)
 }
 
+/// Like S3, this returns the error code of the key management service with the prefix `KMS.`.
+pub fn no_such_named_key(what: &str) -> Error {
+    let message = format!("There is no key {what}.");
+    Error::foreign("KMS.NotFoundException", StatusCode::BAD_REQUEST, Some(message))
+}
+
 #[cfg(test)]
 mod tests {
-    use http::StatusCode;
     use vaultaire_proto::{BackendId, GroupId};
 
     use super::*;

@@ -4,19 +4,17 @@
 use std::borrow::Cow;
 use std::time::UNIX_EPOCH;
 
-use chrono::{DateTime, NaiveDate};
-use http::HeaderMap;
-use http::header::{self, AUTHORIZATION, AsHeaderName, HeaderName};
+use chrono::NaiveDate;
+use http::header::{AUTHORIZATION, HeaderName};
 use http::request::Parts;
 use ring::digest::{SHA256, digest};
 use ring::hmac;
 use subtle::ConstantTimeEq;
 
 use crate::gate::authorization::{self, ALGORITHM, Authorization};
-use crate::limits;
 use crate::query::Query;
+use crate::{call, limits, single_header};
 
-const DATE: HeaderName = HeaderName::from_static("x-amz-date");
 const PAYLOAD: HeaderName = HeaderName::from_static("x-amz-content-sha256");
 const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
 
@@ -63,8 +61,14 @@ impl<'request> Claim<'request> {
                 )
             }
             None => {
-                let signed = authorization::parse(sole(&head.headers, AUTHORIZATION)?)?;
-                (signed, signing_time(&head.headers)?, sole(&head.headers, PAYLOAD)?, skew_s)
+                let signed =
+                    authorization::parse(single_header::value(&head.headers, AUTHORIZATION)?)?;
+                (
+                    signed,
+                    call::signing_time::of_headers(&head.headers)?,
+                    single_header::value(&head.headers, PAYLOAD)?,
+                    skew_s,
+                )
             }
         };
         let Authorization { credential, signed_headers, signature } = signed;
@@ -124,30 +128,10 @@ fn canonical(head: &Parts, signed_headers: &str, payload: &str) -> Option<String
         text.extend([if place == 0 { "" } else { "&" }, name, "=", value]);
     }
     for name in signed_headers.split(';') {
-        text.extend(["\n", name, ":", sole(&head.headers, name)?]);
+        text.extend(["\n", name, ":", single_header::value(&head.headers, name)?]);
     }
     text.extend(["\n\n", signed_headers, "\n", payload]);
     Some(text)
-}
-
-/// The time of a signature in the headers, as `20130524T000000Z`. `Date` may replace `x-amz-date`, in
-/// that format or in HTTP's.
-pub fn signing_time(headers: &HeaderMap) -> Option<Cow<'_, str>> {
-    if let Some(time) = sole(headers, DATE) {
-        return Some(Cow::Borrowed(time));
-    }
-
-    let date = sole(headers, header::DATE).filter(|_| !headers.contains_key(DATE))?;
-    Some(match DateTime::parse_from_rfc2822(date) {
-        Ok(time) => Cow::Owned(time.to_utc().format("%Y%m%dT%H%M%SZ").to_string()),
-        Err(_) => Cow::Borrowed(date),
-    })
-}
-
-/// The value of a header that was sent once.
-fn sole(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
-    let mut values = headers.get_all(name).into_iter();
-    str::from_utf8(values.next().filter(|_| values.next().is_none())?.as_bytes()).ok()
 }
 
 /// Reads `20130524T000000Z`.

@@ -15,8 +15,8 @@ use http::HeaderMap;
 use http_body_util::StreamBody;
 use s3s::{Body, StdError};
 
-use crate::body::trailers::{self, Trailers};
 use crate::limits;
+use crate::trailers::{self, Trailers};
 
 /// Why the framing is malformed, for logs. The client gets `InvalidRequest` or `IncompleteBody`.
 #[derive(Debug, thiserror::Error)]

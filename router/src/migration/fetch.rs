@@ -24,11 +24,10 @@ use vaultaire_storage::source_bucket::tags::{Original, Tags};
 use vaultaire_storage::source_bucket::{AnswerBody, SourceRequest};
 
 use super::{FRESH, MigratingBucket, etag_in, failure, locks};
-use crate::body::store::{BlobSource, UncommittedBlob};
+use crate::body::store::{BlobSource, UncommittedBlob, forget_closed};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::new_version::{NewVersion, Source};
-use crate::ops::put_object::forget_closed;
 use crate::{attributes, checksum, headers};
 
 /// Waits until the rate limit allows this many bytes. False: moves are paused.

@@ -15,11 +15,11 @@ use vaultaire_storage::source_bucket::refusal::SourceError;
 use vaultaire_storage::source_bucket::tags::Original;
 
 use super::{MigratingBucket, failure};
-use crate::adopted::permissions::changing;
 use crate::call::Context;
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::{commit, http_date, object_lock, request_id};
+use crate::source_errors::changing;
+use crate::{commit, http_date, object_lock, request_id, source_objects};
 
 impl MigratingBucket {
     /// Gives a moved version the stricter locks that its source bucket has now, or fails.
@@ -49,7 +49,7 @@ impl MigratingBucket {
 
         // Of two retentions, one may be longer and the other in the stricter mode.
         let selector = Some(VersionSelector::Id(moved.id));
-        let entry = super::entry(&self.ctx, self.row.id, key, selector).await?;
+        let entry = source_objects::entry(&self.ctx, self.row.id, key, selector).await?;
         let locked = entry.and_then(VersionEntry::object);
         if let Some(missing) = locked.as_ref().and_then(missing_retention) {
             return Err(conflict(moved, missing));
@@ -86,10 +86,11 @@ pub async fn load(
     if bucket.rules.lock.is_none() {
         return Ok(());
     }
-    let found = super::entry(ctx, bucket.id, key, selector).await?.and_then(VersionEntry::object);
+    let found =
+        source_objects::entry(ctx, bucket.id, key, selector).await?.and_then(VersionEntry::object);
     let Some(original) = found.filter(Version::has_unread_locks) else { return Ok(()) };
 
-    let source_bucket = ctx.source_buckets.of(ctx, bucket).await?;
+    let source_bucket = ctx.source_connection(bucket).await?;
     let object = Original {
         client: &source_bucket.client,
         key: key.as_str(),

@@ -17,8 +17,8 @@ use vaultaire_storage::provider::Support;
 use vaultaire_storage::source_bucket::ownership_marker;
 
 use super::{FRESH, MigratingBucket, Observation, bucket, failure, is_fenced};
-use crate::adopted::permissions::changing;
 use crate::error::Error;
+use crate::source_errors::changing;
 use crate::{commit, limits, request_id};
 
 impl MigratingBucket {

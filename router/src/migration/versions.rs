@@ -17,10 +17,10 @@ use vaultaire_storage::source_bucket::refusal::SourceError;
 use vaultaire_storage::source_bucket::{SourceRequest, histories, ownership_marker};
 
 use super::{FRESH, MigratingBucket, etag_in, failure};
-use crate::adopted::permissions::changing;
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::{headers, http_date, limits, query};
+use crate::source_errors::changing;
+use crate::{headers, http_date, limits, query, source_objects};
 
 /// An attempt is repeated if the key was written during the last one.
 const FOLLOW_ATTEMPTS_MAX: u32 = 16;
@@ -155,7 +155,7 @@ impl MigratingBucket {
     /// A null version that a client has written here has the same name as the source bucket's null version.
     async fn has_imported(&self, key: &ObjectKey, version: &str) -> Result<bool, Error> {
         let Ok(selector) = query::version(Some(version)) else { return Ok(false) };
-        let entry = super::entry(&self.ctx, self.row.id, key, selector).await?;
+        let entry = source_objects::entry(&self.ctx, self.row.id, key, selector).await?;
         Ok(entry.is_some_and(|entry| version != "null" || SourceVersion::of(&entry).is_some()))
     }
 
@@ -166,7 +166,7 @@ impl MigratingBucket {
         version: Option<&str>,
     ) -> Result<bool, Error> {
         let Ok(selector) = query::version(version) else { return Ok(false) };
-        Ok(super::entry(&self.ctx, self.row.id, key, selector).await?.is_some())
+        Ok(source_objects::entry(&self.ctx, self.row.id, key, selector).await?.is_some())
     }
 
     /// Whether the shard accounts for the named version of a key at the source bucket, or for its current one. It

@@ -26,7 +26,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         S3Operation::GetBucketRequestPayment => Ok(one("RequestPaymentConfiguration", |xml| {
             xml.element("Payer", "BucketOwner");
         })),
-        // `s3.rs` sends no other operation here.
+        // `ops.rs` sends no other operation here.
         _ => Err(Error::new(Code::NotImplemented)),
     }
 }

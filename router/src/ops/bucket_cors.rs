@@ -31,7 +31,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             let asked: dto::CORSConfiguration = xml::required(ctx, &mut call).await?;
             (read(asked)?, StatusCode::OK)
         }
-        // `s3.rs` sends no other operation but the deletion here.
+        // `ops.rs` sends no other operation but the deletion here.
         _ => (Vec::new(), StatusCode::NO_CONTENT),
     };
     let set = Command::SetCors { bucket: bucket.id, rules };

@@ -117,7 +117,7 @@ async fn destination(
         )));
     }
     let key = ObjectKey::parse(&folder).map_err(|why| invalid(why.to_string()))?;
-    for identity in [&call.identity, &Identity::of_user(ctx, source.owner).await?] {
+    for identity in [&call.identity, &Identity::of_user(&*ctx.catalog, source.owner).await?] {
         let wanted = Wanted { identity, ..Wanted::of(call).with(&["s3:PutObject"], &key) };
         if access::refusal(ctx, &bucket, wanted).await?.is_some() {
             let why = format!(

@@ -54,7 +54,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             check_transitions(ctx, &bucket, &lifecycle).await?;
             (lifecycle, reply::empty(StatusCode::OK))
         }
-        // `s3.rs` sends no other operation but the deletion here.
+        // `ops.rs` sends no other operation but the deletion here.
         _ if bucket_policy::is_redundant(&bucket, is_absent) => {
             return Ok(reply::empty(StatusCode::NO_CONTENT));
         }

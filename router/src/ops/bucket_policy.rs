@@ -14,7 +14,7 @@ use vaultaire_proto::row::{Bucket, BucketExtras, role};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{Consistency, Operation as Command, Response};
 
-use crate::access::{self, rules};
+use crate::access::{self, grants, rules};
 use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::error::Error;
@@ -24,7 +24,7 @@ use crate::markup::Markup;
 use crate::operation::S3Operation;
 use crate::reply::{self, Reply};
 use crate::request_id::ScopedRequestId;
-use crate::{acl, audit, commit, limits};
+use crate::{audit, commit, limits};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -76,7 +76,7 @@ fn read(ctx: &Context, call: &Call, bucket: &Bucket, extras: BucketExtras) -> Re
     if asks_status {
         let policy = Policy::parse(&extras.policy, bucket.name.as_str());
         let by_acl =
-            acl::are_enabled(ctx, bucket) && extras.acl.as_ref().is_some_and(Acl::is_public);
+            grants::are_enabled(ctx, bucket) && extras.acl.as_ref().is_some_and(Acl::is_public);
         let is_public = by_acl || policy.is_ok_and(|policy| policy.is_public());
         let mut xml = Markup::new();
         xml.open_root("PolicyStatus").element("IsPublic", &is_public.to_string());

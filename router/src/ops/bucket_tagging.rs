@@ -29,7 +29,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             let Tagging(tag_set) = xml::required(ctx, &mut call).await?;
             tags::of_xml(tag_set, Tagged::Bucket)?
         }
-        // `s3.rs` sends no other operation but the deletion here.
+        // `ops.rs` sends no other operation but the deletion here.
         _ => Vec::new(),
     };
     let set = Command::SetBucketTags { bucket: bucket.id, tags };

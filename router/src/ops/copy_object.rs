@@ -17,19 +17,17 @@ use vaultaire_storage::backend::Backend;
 use vaultaire_storage::envelope::Envelope;
 use vaultaire_storage::pipeline::compress::CONTENT_BYTES_MIN;
 
-use crate::acl::NewOwner;
+use crate::acl::{self, NewOwner};
 use crate::body::store::{self, BlobSource, UncommittedBlob};
 use crate::call::{Call, Context};
-use crate::checksum::ChecksumFields;
+use crate::checksum::{self, ChecksumFields};
 use crate::copy::{self, CopySource};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::new_version::{NewVersion, Source};
 use crate::ops::put_object::{self, StoredObject, WrittenVersion, describe_version};
 use crate::reply::{self, Reply};
-use crate::{
-    access, acl, attributes, checksum, condition, encryption, headers, http_date, lifecycle, local,
-};
+use crate::{access, attributes, condition, encryption, headers, http_date, lifecycle, local_call};
 
 /// How often a copy onto itself may lose against concurrent writes.
 pub const TRIES_MAX: usize = 16;
@@ -53,7 +51,7 @@ async fn try_copy(
 ) -> Result<Option<Reply>, Error> {
     let key = call.object_key()?.clone();
     let condition = Preconditions {
-        if_source: local::if_source(call),
+        if_source: local_call::if_source(call),
         ..condition::parse_write(&call.headers)?
     };
     let source = copy::find(ctx, call, bucket).await?;

@@ -12,7 +12,7 @@ use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{Operation, Rejection, Response, UserId};
 
-use crate::access::{self, Wanted, actions};
+use crate::access::{self, Wanted, actions, grants};
 use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::error::Error;
@@ -131,11 +131,11 @@ impl Settings<'_> {
         let extras = access::rules::extras(ctx, bucket.id).await?;
         let is_private = |acl: &Acl| *acl == Acl::private(bucket.owner);
         let effective_acl =
-            extras.acl.filter(|acl| acl::are_enabled(ctx, bucket) && !is_private(acl));
+            extras.acl.filter(|acl| grants::are_enabled(ctx, bucket) && !is_private(acl));
 
         Ok(self.tags.iter().all(|tag| extras.tags.contains(tag))
             && (!self.has_lock || bucket.rules.lock.is_some())
-            && self.ownership.is_none_or(|wanted| wanted == acl::ownership(ctx, bucket))
+            && self.ownership.is_none_or(|wanted| wanted == grants::ownership(ctx, bucket))
             && (!self.names_acl || self.acl == effective_acl))
     }
 }

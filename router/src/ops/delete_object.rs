@@ -8,18 +8,18 @@ use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::response::DeleteOutcome;
 use vaultaire_proto::{Operation, Response};
 
+use crate::access::locks::bypasses_governance;
 use crate::call::{Call, Context};
 use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
 use crate::error::map::unexpected;
-use crate::object_lock::bypasses_governance;
 use crate::reply::{self, Reply};
-use crate::{access, alias, condition, headers, local, migration, query};
+use crate::{access, alias, condition, headers, local_call, migration, query};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let version = query::version(call.query.get("versionId"))?;
-    let if_source = local::if_source(&call);
+    let if_source = local_call::if_source(&call);
     let condition = Preconditions { if_source, ..condition::parse_write(&call.headers)? };
     let key = call.object_key()?;
     let command = ObjectCommand::of(&call, &bucket, key);

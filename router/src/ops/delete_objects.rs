@@ -11,17 +11,17 @@ use vaultaire_proto::GroupId;
 use vaultaire_proto::command::Preconditions;
 use vaultaire_proto::row::Bucket;
 
+use crate::access::locks::bypasses_governance;
 use crate::access::{self, Wanted, actions};
 use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::object_lock::bypasses_governance;
 use crate::operation::S3Operation;
 use crate::ops::delete_object::{self, Deletion};
 use crate::reply::{self, Reply};
-use crate::{adopted, condition, gate, http_date, limits, query, regions};
+use crate::{condition, gate, http_date, limits, migration, query, regions, source_keys};
 
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -81,7 +81,7 @@ async fn delete(
     object: &dto::ObjectIdentifier,
 ) -> Result<dto::DeletedObject, Error> {
     let sent = gate::object_key(&object.key)?;
-    let key = adopted::keys::normalized(&sent, bucket.rules.keys)?;
+    let key = source_keys::normalized(&sent, bucket.rules.keys)?;
     let version = query::version(object.version_id.as_deref())?;
     let condition = condition_of(object)?;
     let actions = actions::of(S3Operation::DeleteObject, version.is_some());
@@ -90,10 +90,10 @@ async fn delete(
         if_match: object.e_tag.as_ref().map(|etag| etag.value()),
         ..Wanted::of(call).with(actions, &key)
     };
-    adopted::keys::check_spelling(ctx, bucket, wanted.with(actions, &sent)).await?;
+    source_keys::check_spelling(ctx, bucket, wanted.with(actions, &sent)).await?;
     access::check(ctx, bucket, wanted).await?;
     if bucket.rules.adoption.is_some() {
-        Box::pin(adopted::owned::discover(ctx, bucket, &key, wanted.version)).await?;
+        Box::pin(migration::discover(ctx, bucket, &key, wanted.version)).await?;
     }
 
     let bypasses_governance = bypasses_governance(ctx, bucket, wanted).await?;

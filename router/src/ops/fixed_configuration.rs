@@ -65,7 +65,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
                 "Server access logging is not supported; omit LoggingEnabled.",
             )
         }
-        // `s3.rs` sends no other operation here.
+        // `ops.rs` sends no other operation here.
         _ => return Err(Error::new(Code::NotImplemented)),
     };
     match is_so {

@@ -5,12 +5,12 @@ use s3s::dto;
 use vaultaire_proto::UserId;
 use vaultaire_proto::object::guards::Acl;
 
-use crate::access::rules;
+use crate::access::{self, grants, rules};
+use crate::acl;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::lookup::Manifest;
 use crate::reply::{self, Reply};
-use crate::{access, acl, listing};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -23,7 +23,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         }
         false => (bucket.owner, rules::extras(ctx, bucket.id).await?.acl),
     };
-    let (owner, list) = match acl::are_enabled(ctx, &bucket) {
+    let (owner, list) = match grants::are_enabled(ctx, &bucket) {
         true => (owner, stored.unwrap_or_else(|| Acl::private(owner))),
         false => (bucket.owner, Acl::private(bucket.owner)),
     };
@@ -33,6 +33,6 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
 pub async fn show(ctx: &Context, owner: UserId, list: &Acl) -> Result<Reply, Error> {
     reply::xml(&dto::GetBucketAclOutput {
         grants: Some(acl::shown(ctx, list).await?),
-        owner: Some(listing::owner(ctx, owner).await?),
+        owner: Some(acl::owner(ctx, owner).await?),
     })
 }

@@ -11,7 +11,7 @@ use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::{BucketId, ObjectKey};
 
-use crate::access::{Existing, Wanted};
+use crate::access::{self, Existing, Wanted, locks};
 use crate::accesses::AccessKind;
 use crate::body::outgoing;
 use crate::body::outgoing::excerpt::Excerpt;
@@ -26,8 +26,8 @@ use crate::operation::S3Operation;
 use crate::query::Query;
 use crate::reply::{self, Reply};
 use crate::{
-    access, archive, checksum, encryption, functions, headers, lifecycle, limits, object_lock,
-    parts, range, regions,
+    archive, checksum, encryption, function_request, functions, headers, lifecycle, limits,
+    object_lock, parts, range, regions,
 };
 
 /// The bytes to send, and how the response describes them.
@@ -64,7 +64,7 @@ pub fn manifest(operation: S3Operation, query: &Query, headers: &HeaderMap) -> M
     let is_partial = query.has("partNumber") || headers.contains_key(RANGE);
     let reads_all = operation == S3Operation::GetObject && !is_partial;
 
-    match reads_all || query.has(functions::request::FUNCTION) {
+    match reads_all || query.has(function_request::FUNCTION) {
         true => Manifest::Include,
         false => Manifest::LeaveOut,
     }
@@ -90,7 +90,7 @@ pub async fn answer(
             // Boxed, to keep the future of other requests small.
             Err(error) => return Err(Box::pin(absence(ctx, call, &error)).await.unwrap_or(error)),
         };
-        if functions::request::runs_function(call) {
+        if function_request::runs_function(call) {
             return Box::pin(functions::answer(ctx, call, &bucket, authorized)).await;
         }
 
@@ -117,10 +117,9 @@ pub async fn answer(
         let encryption = version.attributes.guards.encryption.as_ref();
         encryption::describe(answer.headers_mut(), &call.headers, encryption);
         object_lock::describe(answer.headers_mut(), &version.attributes.guards);
-        if bucket.rules.lock.is_some() && object_lock::may_need_hiding(call, &bucket, &answer) {
+        if bucket.rules.lock.is_some() && locks::may_need_hiding(call, &bucket, &answer) {
             let existing = Existing::Version(Some(&version));
-            Box::pin(object_lock::hide_unpermitted(ctx, call, &bucket, existing, &mut answer))
-                .await?;
+            Box::pin(locks::hide_unpermitted(ctx, call, &bucket, existing, &mut answer)).await?;
         }
         // The console must know of tags that it cannot read, or it would drop them in a move.
         if !version.attributes.tags.is_empty() && !call.identity.is_local {
@@ -309,21 +308,5 @@ fn describe_plan(answer: &mut Reply, call: &Call, version: &Version, plan: &Read
             headers::describe_checksum(answer.headers_mut(), stored, &value);
         }
     }
-    override_headers(answer, call);
-}
-
-/// Sets the headers that the query names.
-pub fn override_headers(answer: &mut Reply, call: &Call) {
-    for (query, name) in [
-        ("response-content-type", "content-type"),
-        ("response-content-language", "content-language"),
-        ("response-expires", "expires"),
-        ("response-cache-control", "cache-control"),
-        ("response-content-disposition", "content-disposition"),
-        ("response-content-encoding", "content-encoding"),
-    ] {
-        if let Some(value) = call.query.get(query) {
-            reply::set_header(answer, name, value);
-        }
-    }
+    headers::override_headers(answer, call);
 }

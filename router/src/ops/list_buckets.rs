@@ -8,13 +8,12 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::{BucketName, Consistency};
 
-use crate::access;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::markup::NAMESPACE;
 use crate::reply::{self, Reply};
-use crate::{http_date, limits, listing, token};
+use crate::{access, acl, http_date, limits, listing, token};
 
 /// The name of this listing in its continuation tokens.
 const LIST: &str = "buckets";
@@ -46,7 +45,7 @@ pub async fn handle(ctx: &Context, call: Call) -> Result<Reply, Error> {
     }
     let output = BucketList(dto::ListBucketsOutput {
         continuation_token: next.map(|name| token::write(&cluster.token_key, LIST, name.as_str())),
-        owner: Some(listing::owner(ctx, call.identity.signer()?).await?),
+        owner: Some(acl::owner(ctx, call.identity.signer()?).await?),
         prefix: (!prefix.is_empty()).then_some(prefix),
         buckets: Some(buckets.into_iter().map(line).collect()),
     });

@@ -10,7 +10,7 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::listing::{self, Encoding};
 use crate::reply::{self, Reply};
-use crate::{access, checksum, headers, http_date, limits};
+use crate::{access, acl, checksum, headers, http_date, limits};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -38,7 +38,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     for listed in listing::entries(&page) {
         let owner = match owners.entry(listed.upload.owner) {
             Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(new) => new.insert(listing::owner(ctx, listed.upload.owner).await?),
+            Entry::Vacant(new) => new.insert(acl::owner(ctx, listed.upload.owner).await?),
         };
         uploads.push(line(listed, encoding, owner));
     }

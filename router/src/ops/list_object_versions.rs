@@ -15,7 +15,7 @@ use crate::error::code::Code;
 use crate::listing::{self, Encoding};
 use crate::markup::NAMESPACE;
 use crate::reply::{self, Reply};
-use crate::{access, alias, archive, checksum, headers, http_date, limits, query};
+use crate::{access, acl, alias, archive, checksum, headers, http_date, limits, query};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -41,7 +41,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     };
     let (prefix, delimiter) = (list.prefix.clone(), list.delimiter.clone());
     let page = page(ctx, list).await?;
-    let owner = listing::owner(ctx, bucket.owner).await?;
+    let owner = acl::owner(ctx, bucket.owner).await?;
     let restored_at = archive::listed_at(ctx, &call);
     let (next_key, last) = listing::next(&page, |listed| &listed.key);
     reply::xml(&ListVersionsResult {

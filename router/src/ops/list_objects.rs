@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::headers::BUCKET_REGION;
 use crate::listing::{self, Encoding};
 use crate::reply::{self, Reply};
-use crate::{access, archive, limits};
+use crate::{access, acl, archive, limits};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -20,7 +20,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let list = list_query(&call, &bucket, marker.clone(), limit);
     let (prefix, delimiter) = (list.prefix.clone(), list.delimiter.clone());
     let page = page(ctx, list).await?;
-    let owner = listing::owner(ctx, bucket.owner).await?;
+    let owner = acl::owner(ctx, bucket.owner).await?;
     let restored_at = archive::listed_at(ctx, &call);
     let contents = listing::entries(&page).map(|entry| {
         let (key, version) = (entry.key.as_str(), &entry.version);

@@ -8,7 +8,7 @@ use crate::headers::BUCKET_REGION;
 use crate::listing::{self, Encoding};
 use crate::ops::list_objects::{list_query, page};
 use crate::reply::{self, Reply};
-use crate::{access, archive, limits, token};
+use crate::{access, acl, archive, limits, token};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -29,7 +29,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let (prefix, delimiter) = (list.prefix.clone(), list.delimiter.clone());
     let page = page(ctx, list).await?;
     let owner = match call.query.get("fetch-owner") {
-        Some("true") => Some(listing::owner(ctx, bucket.owner).await?),
+        Some("true") => Some(acl::owner(ctx, bucket.owner).await?),
         Some(_) | None => None,
     };
     let restored_at = archive::listed_at(ctx, &call);

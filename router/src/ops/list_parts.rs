@@ -6,10 +6,10 @@ use vaultaire_proto::object::{Checksum, ChecksumAlgorithm, ChecksumScope};
 use vaultaire_proto::row::UploadPart;
 
 use crate::call::{Call, Context};
-use crate::checksum::ChecksumFields;
+use crate::checksum::{self, ChecksumFields};
 use crate::error::Error;
 use crate::reply::Reply;
-use crate::{access, checksum, encryption, headers, http_date, limits, listing, lookup};
+use crate::{access, acl, encryption, headers, http_date, limits, listing, lookup};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -25,7 +25,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let (upload, mut parts) = found.ok_or_else(|| lookup::no_such_upload(id))?;
     let truncated = parts.len() > limit && limit > 0;
     parts.truncate(limit);
-    let owner = listing::owner(ctx, upload.owner).await?;
+    let owner = acl::owner(ctx, upload.owner).await?;
     // AWS sends the marker on the last page too, and minio-java requires it.
     let next = parts.last().map_or(0, |last| i32::from(last.part.number));
     let algorithm = upload.checksum.map(|(algorithm, _)| algorithm);

@@ -8,7 +8,7 @@ use vaultaire_proto::command::changes::{Guard, SetGuard};
 use vaultaire_proto::object::guards::{Guards, Retention};
 use vaultaire_proto::row::Bucket;
 
-use crate::access::{self, Wanted};
+use crate::access::{self, Wanted, locks};
 use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::commit::{self, ObjectCommand};
@@ -65,8 +65,7 @@ pub async fn read_retention(ctx: &Context, call: &mut Call) -> Result<Option<Ret
 
 async fn set(ctx: &Context, call: &Call, bucket: &Bucket, guard: Guard) -> Result<Reply, Error> {
     let version = query::version(call.query.get("versionId"))?;
-    let bypasses_governance =
-        object_lock::bypasses_governance(ctx, bucket, Wanted::of(call)).await?;
+    let bypasses_governance = locks::bypasses_governance(ctx, bucket, Wanted::of(call)).await?;
     if bucket.rules.adoption.is_some() {
         Box::pin(migration::locks::load(ctx, bucket, call.object_key()?, version)).await?;
     }

@@ -8,16 +8,16 @@ use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::object::guards::Acl;
 use vaultaire_proto::row::rules::ObjectOwnership;
 
-use crate::access::rules;
+use crate::access::{self, grants, rules};
 use crate::body::xml;
 use crate::call::{Call, Context};
+use crate::commit;
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::markup::Markup;
 use crate::operation::S3Operation;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
-use crate::{access, acl, commit};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -32,7 +32,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             (ObjectOwnership::Deleted, StatusCode::NO_CONTENT)
         }
         _ => {
-            return match name(acl::ownership(ctx, &bucket)) {
+            return match name(grants::ownership(ctx, &bucket)) {
                 Some(name) => Ok(shown(name)),
                 None => {
                     let error = Error::new(Code::OwnershipControlsNotFoundError);
@@ -50,7 +50,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     if !bucket_policy::is_redundant(&bucket, bucket.rules.ownership == Some(ownership)) {
         let change = BucketChange::Ownership(ownership);
         let set = Command::ChangeBucket { bucket: bucket.id, change };
-        if acl::ownership(ctx, &bucket) == ownership && !commit::can_store_rules(ctx).await? {
+        if grants::ownership(ctx, &bucket) == ownership && !commit::can_store_rules(ctx).await? {
             return Ok(reply::empty(status));
         }
         bucket_policy::set_access(ctx, &call, set).await?;

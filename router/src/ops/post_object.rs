@@ -11,9 +11,7 @@ use http_body_util::StreamBody;
 use s3s::{Body, StdError};
 use vaultaire_proto::response::PutOutcome;
 
-use crate::access::facts;
-use crate::adopted::table::Reason;
-use crate::adopted::{keys, owned};
+use crate::access::{self, facts};
 use crate::auth::{self, Auth};
 use crate::body::xml;
 use crate::call::{Call, Context};
@@ -26,8 +24,9 @@ use crate::gate::{self, ParsedRequest};
 use crate::markup::Markup;
 use crate::ops::put_object;
 use crate::reply::{self, Reply};
+use crate::source_errors::Unsupported;
 use crate::tags::{self, Tagged, Tagging};
-use crate::{access, attributes, headers, limits};
+use crate::{attributes, headers, limits, source_keys};
 
 /// Fields of S3's own that say something about the object.
 const OBJECT_HEADERS: &[&str] =
@@ -57,7 +56,8 @@ pub async fn handle(
         // A form without a signature is handled like an anonymous PUT.
         None => ((extensions.get().cloned().unwrap_or_default(), None), None),
     };
-    identity.admit(ctx, fields.get(auth::TOKEN).map(str::as_bytes))?;
+    let token = fields.get(auth::TOKEN).map(str::as_bytes);
+    identity.admit(token, ctx.clock.wall(), &ctx.key_usage)?;
     let key = key(&mut fields, &file)?;
     let bucket_name = parsed.bucket.as_ref().ok_or_else(|| Error::new(Code::InvalidBucketName))?;
     let signed_at = fields.get(DATE).filter(|_| policy.is_some());
@@ -94,16 +94,16 @@ pub async fn handle(
         call.row = access::read(ctx, call.bucket_name()?).await?;
     }
     if let Some(row) = &call.row {
-        keys::check_spelling(ctx, row, access::Wanted::of(&call)).await?;
-        call.key = Some(keys::normalized(call.object_key()?, row.rules.keys)?);
+        source_keys::check_spelling(ctx, row, access::Wanted::of(&call)).await?;
+        call.key = Some(source_keys::normalized(call.object_key()?, row.rules.keys)?);
     }
 
     let bucket = access::bucket(ctx, &mut call).await?;
     if bucket.rules.is_forwarded() {
-        return Err(Reason::Form.error());
+        return Err(Unsupported::Form.error());
     }
     if bucket.rules.adoption.is_some() {
-        owned::check_key(ctx, &call, &bucket).await?;
+        source_keys::check_key(ctx, &call, &bucket).await?;
     }
 
     let stored = put_object::put(ctx, &mut call, &bucket).await?;

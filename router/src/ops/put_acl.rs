@@ -9,6 +9,7 @@ use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{Operation, UserId};
 
+use crate::access::{self, grants};
 use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::commit::{self, ObjectCommand};
@@ -17,7 +18,7 @@ use crate::error::code::Code;
 use crate::lookup::Manifest;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
-use crate::{access, acl, query, sites};
+use crate::{acl, query, regions};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -30,7 +31,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             && version.attributes.guards.acl.is_none();
     }
     let policy: Option<dto::AccessControlPolicy> = xml::read(ctx, &mut call).await?;
-    if !acl::are_enabled(ctx, &bucket) {
+    if !grants::are_enabled(ctx, &bucket) {
         require_owner_only_acl(&call, policy, &bucket)?;
         if call.key.is_none() && !bucket_policy::is_redundant(&bucket, true) {
             let set =
@@ -39,7 +40,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         }
         return Ok(reply::empty(StatusCode::OK));
     }
-    if is_plain_replica && sites::shares(ctx, &bucket).await? {
+    if is_plain_replica && regions::is_shared_with_sites(ctx, &bucket).await? {
         return Err(Error::with(
             Code::InvalidRequest,
             "This version was written at another site, and object ACLs do not replicate. Set its ACL at that site, or use a bucket policy, which applies at all sites.",

@@ -4,16 +4,15 @@
 use http::header::ETAG;
 use http::{HeaderMap, StatusCode};
 use vaultaire_proto::command::{PutVersion, Target};
+use vaultaire_proto::object::ChecksumAlgorithm;
 use vaultaire_proto::object::guards::Encryption;
-use vaultaire_proto::object::{Attributes, ChecksumAlgorithm};
 use vaultaire_proto::response::PutOutcome;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{ETag, ObjectKey, Operation, Preconditions, Response, UserId};
-use vaultaire_storage::backend::BlobAttributes as CopyAttributes;
+use vaultaire_proto::{ETag, Operation, Preconditions, Response, UserId};
 
 use crate::acl::{self, NewOwner};
 use crate::body::refused;
-use crate::body::store::{BlobSource, UncommittedBlob};
+use crate::body::store::{self, BlobSource, UncommittedBlob};
 use crate::call::{Call, Context};
 use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
@@ -138,33 +137,8 @@ pub async fn finish_write<T>(
 ) -> Result<T, Error> {
     let Err(error) = committed else { return committed };
 
-    forget_closed(ctx, &error, written);
+    store::forget_closed(ctx, &error, written);
     Err(Box::pin(refused::discard(ctx, error, written)).await)
-}
-
-/// Forgets the write epoch if the shard reported it as closed. The next write opens another.
-pub fn forget_closed(ctx: &Context, error: &Error, written: &UncommittedBlob) {
-    if error.closes_epoch() {
-        ctx.epochs.forget(&written.lease.key);
-    }
-}
-
-/// The label that a backend stores with a copy, so that the object can be salvaged if its metadata is lost.
-pub fn describe_copy(
-    bucket: &Bucket,
-    key: &ObjectKey,
-    attributes: &Attributes,
-    size_bytes: Option<u64>,
-) -> CopyAttributes {
-    CopyAttributes {
-        bucket: bucket.name.as_str().to_owned(),
-        key: key.as_str().to_owned(),
-        version: String::new(),
-        size_bytes,
-        content_type: attributes.headers.content_type.clone(),
-        encrypted_name: None,
-        envelope: None,
-    }
 }
 
 fn describe_put(answer: &mut Reply, put: &PutOutcome) {

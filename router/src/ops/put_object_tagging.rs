@@ -4,7 +4,7 @@ use http::StatusCode;
 use vaultaire_proto::Operation;
 use vaultaire_proto::row::{Bucket, Versioning};
 
-use crate::access::Wanted;
+use crate::access::{self, Wanted};
 use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::commit::{self, ObjectCommand};
@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::lookup::{self, Manifest};
 use crate::reply::{self, Reply};
 use crate::tags::{self, Tagged, Tagging};
-use crate::{access, headers, local, query};
+use crate::{headers, local_call, query};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -69,7 +69,7 @@ async fn commit_tags(
         target,
         version,
         tags: tags.clone(),
-        if_source: local::if_source(call),
+        if_source: local_call::if_source(call),
     });
 
     match committed.await {

@@ -37,7 +37,6 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::reply::Reply;
-use crate::sites;
 
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let user = rules::user_name(ctx, call.identity.signer()?).await?;
@@ -65,7 +64,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
             let prices = destination.inspect(&storage_classes, needs_lock).await?;
             notes::greet(ctx, sender, Some(&destination.bucket), prices).await?
         }
-        RegionRequest::Site { encrypted } => sites::answer(ctx, call, &encrypted).await?,
+        RegionRequest::Site { encrypted } => answer_site(ctx, call, &encrypted).await?,
         RegionRequest::Offer { to, replicas } => {
             versions::offer(&open(to).await?, replicas).await?
         }
@@ -123,4 +122,14 @@ async fn take(body: &mut Body, read: &mut BytesMut, length: usize) -> Result<Byt
         read.extend_from_slice(&chunk.map_err(|error| Error::from_body(error.as_ref()))?);
     }
     Ok(read.split_to(length).freeze())
+}
+
+pub async fn answer_site(
+    ctx: &Context,
+    call: &Call,
+    encrypted: &[u8],
+) -> Result<RegionAnswer, Error> {
+    let sites = ctx.settings.sites.as_ref().ok_or_else(|| Error::new(Code::NotImplemented))?;
+    let encrypted = sites.answer(&call.identity.access_key, encrypted).await?;
+    Ok(RegionAnswer::Site { encrypted })
 }

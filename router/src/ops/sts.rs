@@ -5,27 +5,25 @@ pub mod answer;
 pub mod parameters;
 mod permission;
 
-use std::fmt::Debug;
 use std::ops::RangeInclusive;
 
-use async_trait::async_trait;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::level::{EVALUATOR_LEVEL, IDENTITY_LEVEL};
 use vaultaire_proto::policy::role_resource;
 use vaultaire_proto::row::AccessKey;
-use vaultaire_proto::row::role::{Role, SESSION_PREFIX, Session, TrustedTokens};
+use vaultaire_proto::row::role::{Role, SESSION_PREFIX, Session};
 use vaultaire_proto::site::problem::QUARANTINE_GROUP;
 use vaultaire_proto::{CatalogError, Consistency, Operation as Command, TimeMs, UserId};
 use vaultaire_storage::pipeline::encrypt;
 
 use self::answer::Answer;
 use self::parameters::Parameters;
+use crate::access::principal::Principal;
 use crate::access::{facts, rules};
 use crate::auth::{Identity, Secret};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::principal::Principal;
 use crate::reply::Reply;
 use crate::{commit, request_id};
 
@@ -34,13 +32,6 @@ pub const DURATION_MIN_S: u32 = 15 * 60;
 pub const HOUR_S: u32 = 60 * 60;
 pub const ROLE_DURATION_MAX_S: u32 = 12 * HOUR_S;
 const USER_DURATIONS_S: RangeInclusive<u32> = DURATION_MIN_S..=36 * HOUR_S;
-
-/// Checks the tokens of OpenID Connect providers.
-#[async_trait]
-pub trait IdentityProviders: Send + Sync + Debug {
-    /// Returns the subject of a token that is valid, and of this issuer for this audience.
-    async fn subject(&self, trusted: &TrustedTokens, token: &str) -> Result<String, Error>;
-}
 
 /// A session that is about to be given out.
 struct Grant<'a> {
@@ -191,7 +182,7 @@ async fn assume_by_token(
     let mut caller = None;
     let assumed_by = permission::linked_user(ctx, &trusted.issuer, &subject).await?;
     if let Some(user) = assumed_by {
-        call.identity = Identity::of_user(ctx, user).await?;
+        call.identity = Identity::of_user(&*ctx.catalog, user).await?;
         permission::check(ctx, call, asked, &role_resource(&role.name)).await?;
         caller = Some(rules::user_name(ctx, user).await?);
     }

@@ -17,7 +17,7 @@ use crate::access::rules::{self, SignerPolicies};
 use crate::auth::Identity;
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::local::{OF_CLUSTER, bare_call};
+use crate::local_call::{OF_CLUSTER, bare_call};
 
 const READ_FOR_REPLICATION: &str = "s3:GetObjectVersionForReplication";
 
@@ -162,7 +162,7 @@ struct Owner<'a> {
 
 impl<'a> Owner<'a> {
     async fn of(ctx: &'a Context, bucket: &Bucket, key: &'a str) -> Result<Self, Error> {
-        let identity = Identity::of_user(ctx, bucket.owner).await?;
+        let identity = Identity::of_user(&*ctx.catalog, bucket.owner).await?;
         Ok(Self { ctx, id: bucket.owner, call: bare_call(identity, OF_CLUSTER), key })
     }
 

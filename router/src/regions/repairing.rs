@@ -2,10 +2,8 @@
 //! report no *recovery point* (the time up to which it has all replicated writes). Data that was never replicated
 //! does not count: no region can restore it, and no recovery point has promised it.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::time::timeout;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::id::form::BlobForm;
@@ -21,17 +19,13 @@ use vaultaire_storage::backend::BackendKind;
 use vaultaire_storage::error::Error as StorageError;
 
 use crate::call::Context;
+use crate::lost_copies::LostCopies;
 
 const STALE: Consistency = Consistency::Stale;
 /// The most rows of a shard that one check examines. The next check continues from there.
 const PAGE: usize = 1000;
 /// A disk that takes longer is slow, and not known to be empty.
 const IDENTIFY_MAX: Duration = Duration::from_secs(1);
-
-/// For each lost backend and shard, the position up to which no copy belongs to a replicated version; `None` at the
-/// end. A lost backend gets no new copies, so no row is examined twice.
-#[derive(Debug, Default)]
-pub struct LostCopies(Mutex<BTreeMap<(BackendId, GroupId), Option<Location>>>);
 
 pub async fn is_repairing(ctx: &Context) -> Result<bool, CatalogError> {
     let rows = queries::backends(&*ctx.catalog, STALE).await?;

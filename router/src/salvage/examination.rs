@@ -8,7 +8,7 @@ use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::label;
 use vaultaire_storage::pipeline::encrypt::{self, Header, MasterKey};
 
-use crate::encryption::ring::KeyRing;
+use crate::key_ring::KeyRing;
 
 /// Why a blob could not be identified.
 #[derive(Debug, thiserror::Error)]

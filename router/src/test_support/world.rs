@@ -27,10 +27,11 @@ use crate::config::Settings;
 use crate::epochs::Epochs;
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::health::Readiness;
 use crate::metrics::Metrics;
 use crate::reply::Reply;
 use crate::request_id;
-use crate::service::{Readiness, S3Service, ServiceDeps};
+use crate::service::{S3Service, ServiceDeps};
 use crate::targets::BackendSelector;
 
 pub const HOST: &str = "localhost:9000";

@@ -27,7 +27,7 @@ use vaultaire_proto::row::link::{Contact, Heard, Lane, Unsent};
 use vaultaire_proto::row::replication::{Receipt, ReplicationRule, ShardReplication};
 use vaultaire_proto::row::tombstone::remote_bucket_id;
 use vaultaire_proto::row::{BackendState, BucketPhase, ShardBucket, Versioning};
-use vaultaire_proto::state::query::merge::Listing;
+use vaultaire_proto::state::listing::merge::Listing;
 use vaultaire_proto::state::{apply_entry, invariants, key, link, rows, snapshot, version};
 use vaultaire_proto::stored::Stored;
 use vaultaire_proto::tables::{MemTables, Reader};

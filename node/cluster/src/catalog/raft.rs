@@ -13,8 +13,8 @@ use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::ClusterRow;
 use vaultaire_proto::site::change::SiteQuery;
 use vaultaire_proto::state;
+use vaultaire_proto::state::listing::merge::{ListMerge, Listing};
 use vaultaire_proto::state::query::answer;
-use vaultaire_proto::state::query::merge::{ListMerge, Listing};
 use vaultaire_proto::tables::Reader;
 use vaultaire_proto::{
     Answer, Catalog, CatalogError, Command, Consistency, GroupId, Operation, Query, Rejection,

@@ -7,7 +7,7 @@ use vaultaire_proto::catalog::{
 };
 use vaultaire_proto::command::shard_of;
 use vaultaire_proto::object::{Version, VersionEntry};
-use vaultaire_proto::state::query::merge::{ListMerge, Listing, in_turn};
+use vaultaire_proto::state::listing::merge::{ListMerge, Listing, in_turn};
 use vaultaire_proto::state::{unsent, version};
 use vaultaire_proto::tables::Reader;
 use vaultaire_proto::{BucketId, ObjectKey};

@@ -3,11 +3,12 @@
 
 use axum::http::response::Parts;
 use axum::http::{Method, StatusCode};
+use vaultaire_router::access::locks::{LocksHidden, LocksUnconfirmed};
 use vaultaire_router::attributes::url_encode;
 use vaultaire_router::encryption::{ALGORITHM, KMS_KEY, context};
 use vaultaire_router::http_date;
-use vaultaire_router::local::SOURCE_ETAG;
-use vaultaire_router::object_lock::{HOLD, LocksHidden, LocksUnconfirmed, MODE, UNTIL};
+use vaultaire_router::local_call::SOURCE_ETAG;
+use vaultaire_router::object_lock::{HOLD, MODE, UNTIL};
 
 use crate::address::link;
 use crate::problem::{PageResult, Problem};

@@ -3,7 +3,8 @@
 use axum::http::{Method, StatusCode};
 use vaultaire_proto::TimeMs;
 use vaultaire_router::http_date;
-use vaultaire_router::local::{DeletionGuard, IF_SOURCE};
+use vaultaire_router::local::DeletionGuard;
+use vaultaire_router::local_call::IF_SOURCE;
 
 use crate::problem::{PageResult, Problem, optional};
 use crate::s3::lists::Listed;

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use futures::future::join_all;
-use vaultaire_router::local::IF_SOURCE;
+use vaultaire_router::local_call::IF_SOURCE;
 
 use crate::problem::{PageResult, Problem};
 use crate::s3::S3;

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use reqwest::Method;
 use serde_json::Value;
 use vaultaire_router::attributes::url_encode;
-use vaultaire_router::ops::sts::IdentityProviders;
+use vaultaire_router::interfaces::IdentityProviders;
 use vaultaire_runtime::config::http::OidcSettings;
 use vaultaire_runtime::outside::request::Request;
 use vaultaire_runtime::outside::{self, Failure};

@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Operation;
-use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_router::key_ring::KeyRing;
 use vaultaire_router::salvage::Salvager;
 use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_runtime::grpc::handler::Effect;

@@ -49,7 +49,7 @@ use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BackendState, ShardBackend};
 use vaultaire_proto::settle::settle_backend;
 use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, TimeMs};
-use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_router::key_ring::KeyRing;
 use vaultaire_router::migration::Migrator;
 use vaultaire_router::place::plan::BackendStates;
 use vaultaire_router::reader::ObjectReader;

@@ -41,7 +41,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BackendRow, BlobOwner};
 use vaultaire_proto::{BackendId, BucketId, Consistency, GroupId, NodeId, Operation, Response};
-use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_router::key_ring::KeyRing;
 use vaultaire_router::targets::BackendSelector;
 use vaultaire_runtime::admin::{
     FindingKind, VerifyCheckpoint, VerifyPhase, VerifyProgress, VerifySummary,

@@ -28,9 +28,9 @@ use vaultaire_proto::row::CopyPolicy;
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::{Catalog, Clock, Consistency, NodeId};
 use vaultaire_replication::regions::failback::Failback;
-use vaultaire_router::adopted::clients::SourceConnections;
+use vaultaire_router::health::Readiness;
 use vaultaire_router::limits;
-use vaultaire_router::service::Readiness;
+use vaultaire_router::source_connections::SourceConnections;
 use vaultaire_router::targets::{BackendSelector, Condition};
 use vaultaire_runtime::config::certificate::RenewedCertificate;
 use vaultaire_runtime::health::code::Code;
@@ -435,7 +435,7 @@ pub fn check_leaders(groups: &[GroupMetrics]) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
-    use vaultaire_proto::{GroupId, NodeId};
+    use vaultaire_proto::GroupId;
 
     use super::*;
 

@@ -14,7 +14,7 @@ use crate::row::history::{self, History, SourceVersion};
 use crate::row::source_bucket::AdoptionMode;
 use crate::row::{BucketPhase, Versioning};
 use crate::state::key::{self, Prefix};
-use crate::state::query::merge::Listing;
+use crate::state::listing::merge::Listing;
 use crate::state::tests::shard::{BUCKET, Shard, USER};
 use crate::state::{invariants, rows, version};
 use crate::tables::scan;

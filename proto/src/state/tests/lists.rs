@@ -8,7 +8,7 @@ use crate::name::ObjectKey;
 use crate::object::selector::VersionSelector;
 use crate::object::{Version, VersionEntry};
 use crate::state::key::{self, Prefix};
-use crate::state::query::merge::{ListMerge, Listing, in_turn};
+use crate::state::listing::merge::{ListMerge, Listing, in_turn};
 use crate::state::rows;
 use crate::state::tests::model::Model;
 use crate::tables::{Reader, scan};

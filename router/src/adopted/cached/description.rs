@@ -7,9 +7,9 @@ use http::header::{CONTENT_LENGTH, CONTENT_RANGE, ETAG, LAST_MODIFIED};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use vaultaire_storage::cache::piece::{Content, ContentId};
 
-use super::known::ObjectName;
 use crate::field_hasher::FieldHasher;
 use crate::headers::VERSION_ID;
+use crate::known_objects::ObjectName;
 
 pub const CUSTOMER_KEY_PREFIX: &str = "x-amz-server-side-encryption-customer-";
 

@@ -12,8 +12,8 @@ use vaultaire_storage::cache::piece::Content;
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 
-use super::known::{KnownObjects, ObjectName};
 use crate::checksum::{self, AnnouncedChecksum};
+use crate::known_objects::{KnownObjects, ObjectName};
 use crate::migration::etag_in;
 
 const CHECKSUM_TYPE: &str = "x-amz-checksum-type";

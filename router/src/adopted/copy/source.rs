@@ -13,16 +13,16 @@ use super::SourceChecksum;
 use crate::access::{self, facts, rules};
 use crate::accesses::AccessKind;
 use crate::adopted::pinned::{ObjectStamp, TIMESTAMP_RESOLUTION, version_id};
-use crate::adopted::{answer, errors, request};
+use crate::adopted::{self, answer};
 use crate::body::xml;
 use crate::call::{Call, Context};
-use crate::copy::{self, SourceName};
+use crate::copy_source::SourceName;
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::operation::S3Operation;
 use crate::query::Query;
 use crate::reply::Reply;
-use crate::{http_date, limits, s3};
+use crate::{copy, http_date, limits, source_errors};
 
 /// The prefix of the headers that apply to the copy's source.
 const OF_SOURCE: &str = "x-amz-copy-source-";
@@ -52,7 +52,8 @@ pub(super) async fn read_with_tags(
         } else if row.is_some() {
             row == row_digest(ctx, named).await?
         } else {
-            let head = s3::dispatch(ctx, request_for(call, named, S3Operation::HeadObject)).await?;
+            let head =
+                adopted::dispatch(ctx, request_for(call, named, S3Operation::HeadObject)).await?;
             ObjectStamp::of(head.headers()) == ObjectStamp::of(&seen)
         };
         if is_same {
@@ -84,7 +85,8 @@ fn stamp_can_recur(ctx: &Context, object: &HeaderMap) -> bool {
 
 /// A request of the same sender about the source.
 pub(super) fn about(call: &Call, named: &SourceName, operation: S3Operation, query: Query) -> Call {
-    let mut headers = request::kept(&call.headers, |name| name == "x-amz-date" || name == VIA);
+    let mut headers =
+        source_errors::kept_headers(&call.headers, |name| name == "x-amz-date" || name == VIA);
     facts::copy_headers(&call.headers, &mut headers, &facts::OF_SENDER);
     if let Some(owner) = call.headers.get("x-amz-source-expected-bucket-owner") {
         headers.insert("x-amz-expected-bucket-owner", owner.clone());
@@ -137,20 +139,24 @@ pub(super) async fn read(
     if source_checksum == SourceChecksum::Keep {
         get.headers.insert("x-amz-checksum-mode", HeaderValue::from_static("ENABLED"));
     }
-    let reply = match s3::dispatch(ctx, get).await {
+    let reply = match adopted::dispatch(ctx, get).await {
         Ok(reply) if reply.status() != StatusCode::NOT_MODIFIED => reply,
         Err(error) if error.status() != StatusCode::NOT_MODIFIED => return Err(error),
         Ok(_) | Err(_) => return Err(Error::new(Code::PreconditionFailed)),
     };
     // A GET ignores a range that it cannot read, and cuts one that is too long.
     let Some(AccessKind::Get { size_bytes, sent_bytes }) = answer::access(&reply) else {
-        return Err(errors::unavailable());
+        return Err(source_errors::unavailable());
     };
     let wanted = match call.operation == S3Operation::UploadPartCopy {
         true => copy::part_range(call, size_bytes)?,
         false => copy::check_size(size_bytes).map(|()| 0..size_bytes)?,
     };
-    if wanted.end - wanted.start == sent_bytes { Ok(reply) } else { Err(errors::unavailable()) }
+    if wanted.end - wanted.start == sent_bytes {
+        Ok(reply)
+    } else {
+        Err(source_errors::unavailable())
+    }
 }
 
 /// The tags of the source, and the headers of their response.
@@ -161,10 +167,11 @@ async fn tags(
 ) -> Result<(Vec<(String, String)>, HeaderMap), Error> {
     let version = named.version.as_deref().map(|id| ("versionId", id));
     let query = [("tagging", "")].into_iter().chain(version).collect();
-    let reply = s3::dispatch(ctx, about(call, named, S3Operation::GetObjectTagging, query)).await?;
+    let reply =
+        adopted::dispatch(ctx, about(call, named, S3Operation::GetObjectTagging, query)).await?;
     let (response, mut body) = reply.into_parts();
     let document = body.store_all_limited(limits::XML_BODY_BYTES_MAX as usize).await;
-    let tagging: dto::Tagging = xml::parse(&document.map_err(|_| errors::unavailable())?)?;
+    let tagging: dto::Tagging = xml::parse(&document.map_err(|_| source_errors::unavailable())?)?;
 
     let pair = |tag: dto::Tag| (tag.key.unwrap_or_default(), tag.value.unwrap_or_default());
     Ok((tagging.tag_set.into_iter().map(pair).collect(), response.headers))

@@ -13,9 +13,9 @@ use vaultaire_proto::{Operation, UploadId};
 use vaultaire_storage::source_bucket::AnswerBody;
 
 use super::{Description, Fetch, Piece, overtaken, stays, unproven};
+use crate::body::store::forget_closed;
 use crate::error::Error;
 use crate::migration::MigratingBucket;
-use crate::ops::put_object::forget_closed;
 use crate::{limits, lookup, lost_parts};
 
 /// Each part number that the upload skipped costs a request, while other moves wait.

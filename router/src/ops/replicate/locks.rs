@@ -14,7 +14,7 @@ use super::destination::Destination;
 use crate::access::{self, Refusal, Wanted};
 use crate::auth::Identity;
 use crate::error::Error;
-use crate::local::{OF_CLUSTER, bare_call};
+use crate::local_call::{OF_CLUSTER, bare_call};
 use crate::regions::owner_permissions;
 use crate::{http_date, object_lock};
 
@@ -88,7 +88,7 @@ async fn is_denied(
         return Ok(false);
     }
 
-    let owner = Identity::of_user(to.ctx, to.bucket.owner).await?;
+    let owner = Identity::of_user(&*to.ctx.catalog, to.bucket.owner).await?;
     Ok(refusal(to, owner, replica, actions).await?.is_some())
 }
 

@@ -2,12 +2,12 @@
 
 use vaultaire_proto::row::role::Session;
 
+use crate::access::principal::Principal;
 use crate::auth::Secret;
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::http_date;
 use crate::markup::Markup;
-use crate::principal::Principal;
 use crate::reply::{self, Reply};
 
 const NAMESPACE: &str = "https://sts.amazonaws.com/doc/2011-06-15/";

@@ -30,7 +30,7 @@ use vaultaire_replication::sites::service::SiteService;
 use vaultaire_replication::sites::worker::SiteWorker;
 use vaultaire_replication::sites::{join, manage, status, token, worker as site_worker};
 use vaultaire_router::config::Settings;
-use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_router::key_ring::KeyRing;
 use vaultaire_router::service::S3Service;
 use vaultaire_runtime::grpc::conditions::CallConditions;
 use vaultaire_runtime::grpc::control::ControlPlane;

@@ -10,7 +10,8 @@ use vaultaire_proto::Clock;
 use vaultaire_proto::policy::condition::{KMS_KEY_ID, SIGNER_ID_KEYS};
 use vaultaire_proto::policy::{Decision, Facts, Policy, Principal, Request};
 use vaultaire_proto::row::named_key;
-use vaultaire_router::access::facts::{user_arn, with_one_account};
+use vaultaire_router::access::facts::user_arn;
+use vaultaire_router::access::policy_text::with_one_account;
 use vaultaire_router::http_date;
 
 use crate::arguments::policy_file::{print_warnings, read_text};

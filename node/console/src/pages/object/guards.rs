@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use ring::digest;
 use vaultaire_proto::TimeMs;
 use vaultaire_router::http_date;
-use vaultaire_router::local::IF_SOURCE;
+use vaultaire_router::local_call::IF_SOURCE;
 
 use crate::address::link;
 use crate::html::parts::{button, enabled_if, form, input, prose, select};

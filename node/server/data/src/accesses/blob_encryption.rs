@@ -8,7 +8,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::{Blob, BlobEncryption};
 use vaultaire_proto::{Catalog, Consistency};
-use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_router::key_ring::KeyRing;
 use vaultaire_storage::backend::{collect, one_chunk_stream};
 use vaultaire_storage::pipeline::encrypt::{self, MasterKey, Opener};
 

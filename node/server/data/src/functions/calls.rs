@@ -13,7 +13,8 @@ use vaultaire_learner::policies::own_rule::RuleProgram;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::function::{Function, PLACEMENT};
 use vaultaire_proto::{BucketId, BucketName};
-use vaultaire_router::functions::{self, Functions, Invocation};
+use vaultaire_router::functions;
+use vaultaire_router::interfaces::{self, Functions, Invocation};
 use vaultaire_runtime::metrics::Metrics;
 
 use crate::accesses::objects::{InternalBucket, parse_key};
@@ -122,7 +123,7 @@ impl Functions for FunctionCaller {
         &'call self,
         function: &'call Function,
         invocation: Invocation,
-    ) -> BoxFuture<'call, Result<functions::Output, functions::Failure>> {
+    ) -> BoxFuture<'call, Result<interfaces::FunctionOutput, interfaces::FunctionFailure>> {
         let Invocation {
             bucket,
             bucket_name,
@@ -142,7 +143,7 @@ impl Functions for FunctionCaller {
             log(&bucket_name, key.as_str(), &function.name, &reply);
 
             let Output { bytes, is_repeatable } = reply.outcome.map_err(for_router)?;
-            Ok(functions::Output { bytes, is_repeatable })
+            Ok(interfaces::FunctionOutput { bytes, is_repeatable })
         })
     }
 
@@ -216,15 +217,17 @@ fn log(bucket: &BucketName, key: &str, function: &str, reply: &Reply) {
     }
 }
 
-fn for_router(failure: Failure) -> functions::Failure {
+fn for_router(failure: Failure) -> interfaces::FunctionFailure {
     match failure {
-        Failure::Busy => functions::Failure::Busy,
-        Failure::Unavailable(_) | Failure::UnknownModule => functions::Failure::Unavailable,
+        Failure::Busy => interfaces::FunctionFailure::Busy,
+        Failure::Unavailable(_) | Failure::UnknownModule => {
+            interfaces::FunctionFailure::Unavailable
+        }
         Failure::Exit { .. }
         | Failure::Invalid(_)
         | Failure::Time(_)
         | Failure::Memory(_)
         | Failure::Output
-        | Failure::Trap(_) => functions::Failure::Failed { reason: failure.to_string() },
+        | Failure::Trap(_) => interfaces::FunctionFailure::Failed { reason: failure.to_string() },
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::object::{Blob, Location};
-use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_router::key_ring::KeyRing;
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_storage::pipeline::encrypt::MasterKey;
 

@@ -14,7 +14,7 @@ use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_proto::row::role::TrustedTokens;
 use vaultaire_router::error::Error;
 use vaultaire_router::error::code::Code;
-use vaultaire_router::ops::sts::IdentityProviders;
+use vaultaire_router::interfaces::IdentityProviders;
 use vaultaire_runtime::outside::request::Request;
 use vaultaire_runtime::outside::{self, Failure};
 use vaultaire_storage::outbound::endpoint::Endpoint;

@@ -12,7 +12,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Bucket;
-use vaultaire_router::reports::Webhooks;
+use vaultaire_router::interfaces::Webhooks;
 
 use crate::webhooks::{message, sender};
 

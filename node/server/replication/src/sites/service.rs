@@ -17,7 +17,7 @@ use vaultaire_proto::site::subject::SubjectKind;
 use vaultaire_proto::stored::Stored;
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::error::code::Code;
-use vaultaire_router::sites::Sites;
+use vaultaire_router::interfaces::Sites;
 
 use crate::regions::{ReplicationContext, remotes};
 use crate::sites::client::{self, CALL, answer_to};

@@ -22,7 +22,7 @@ use crate::row::replication::{
     self, RecoveryPoint, RecoveryPointNote, ReplicationRule, ShardReplication,
 };
 use crate::row::tombstone::remote_bucket_id;
-use crate::state::query::merge::Listing;
+use crate::state::listing::merge::Listing;
 use crate::state::tests::control::Control;
 use crate::state::tests::shard::{BUCKET, SHARD, Shard, USER};
 use crate::state::{invariants, key, link, remote, rows, tombstone, version};

@@ -1,8 +1,6 @@
-//! The function and the arguments that a request names: `x-function=NAME,ARGUMENT,ARGUMENT`.
-//!
-//! One parameter holds them all, so every SDK signs their order, and one condition of a policy
-//! fixes them. A node of an earlier release finds no such function, whereas it would ignore
-//! additional parameters and run a redaction without its arguments.
+//! The function and the arguments that a request names: `x-function=NAME,ARGUMENT,ARGUMENT`.  One parameter holds them
+//! all, so every SDK signs their order, and one condition of a policy fixes them. A node of an earlier release finds no
+//! such function, whereas it would ignore additional parameters and run a redaction without its arguments.
 
 use percent_encoding::percent_decode_str;
 
@@ -90,6 +88,7 @@ fn decode(field: &str) -> Result<String, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::function_request::FunctionRequest;
 
     fn parse(query: &str) -> Result<FunctionRequest, Error> {
         FunctionRequest::parse(&Query::parse(query).unwrap())

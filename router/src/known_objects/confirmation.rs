@@ -1,6 +1,6 @@
 //! Keeps the read cache from serving a corrupt byte range of a source bucket's object. A range has no checksum, and
-//! without TLS nothing else shows that it arrived intact. Such a range is served from the cache only after a
-//! second response has had the same bytes.
+//! without TLS nothing else shows that it arrived intact. Such a range is served from the cache only after a second
+//! response has had the same bytes.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,7 +1,6 @@
-//! The memory for the inputs and results of functions, shared between buckets.
-//!
-//! A bucket may hold as much as it leaves free. One bucket can therefore take half of the memory, a
-//! second one half of the rest, and slow readers of one bucket cannot stop the functions of another.
+//! The memory for the inputs and results of functions, shared between buckets.  A bucket may hold as much as it leaves
+//! free. One bucket can therefore take half of the memory, a second one half of the rest, and slow readers of one
+//! bucket cannot stop the functions of another.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,7 +13,9 @@ use vaultaire_proto::BucketId;
 
 /// The share of one bucket must keep the runner's half of the cores busy.
 const BYTES_PER_CORE: usize = 128 << 20;
+
 const TOTAL_BYTES_MIN: usize = 1 << 30;
+
 const TOTAL_BYTES_MAX: usize = 2 << 30;
 
 #[derive(Debug)]
@@ -151,6 +152,7 @@ mod tests {
     use futures::FutureExt;
 
     use super::*;
+    use crate::function_memory::{FunctionMemory, Reservation};
 
     fn saturate(memory: &Arc<FunctionMemory>, bucket: u64) -> Vec<Reservation> {
         iter::from_fn(|| memory.reserve(BucketId(bucket), 10).now_or_never()).collect()

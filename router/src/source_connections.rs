@@ -9,21 +9,19 @@ use http::Response;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::source_bucket::SourceBucket;
-use vaultaire_proto::{BucketId, BucketName};
+use vaultaire_proto::{BucketId, BucketName, Catalog, ClusterId, Consistency};
 use vaultaire_storage::outbound::transport::Transport;
 use vaultaire_storage::source_bucket::refusal::SourceError;
 use vaultaire_storage::source_bucket::{AnswerBody, SourceClient, SourceRequest};
 
-use crate::access::rules;
-use crate::adopted::errors;
-use crate::auth::Secret;
-use crate::call::Context;
+use crate::auth::{Secret, Secrets};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::limits;
+use crate::{limits, source_errors};
 
 /// How long a failure is reported. A node that gets no more requests does not learn that the cause was fixed.
 const FAULT_TOLD_FOR: Duration = Duration::from_secs(300);
@@ -49,18 +47,26 @@ pub struct SourceConnection {
 }
 
 impl SourceConnections {
-    pub async fn of(&self, ctx: &Context, bucket: &Bucket) -> Result<Arc<SourceConnection>, Error> {
+    pub async fn of(
+        &self,
+        catalog: &dyn Catalog,
+        secrets: &dyn Secrets,
+        bucket: &Bucket,
+    ) -> Result<Arc<SourceConnection>, Error> {
         let is_current = |(generation, _): &(u64, _)| *generation >= bucket.generation;
         if let Some((_, source_bucket)) = self.find(bucket.id).filter(is_current) {
             return Ok(source_bucket);
         }
-        let row = rules::extras(ctx, bucket.id).await?.source_bucket;
-        let row = row.ok_or_else(|| Error::new(Code::NoSuchBucket))?;
+        let extras = queries::bucket_extras(catalog, Consistency::Linearizable, bucket.id).await?;
+        let row = extras.source_bucket.ok_or_else(|| Error::new(Code::NoSuchBucket))?;
         let _turn = self.turn.lock().await;
         let source_bucket = match self.find(bucket.id) {
             Some(found) if is_current(&found) => return Ok(found.1),
             Some((_, former)) if *former.client.source_bucket() == row => former,
-            Some(_) | None => Arc::new(SourceConnection::new(ctx, bucket, row).await?),
+            Some(_) | None => {
+                let secret = secrets.decrypt_source_secret_key(&row)?;
+                Arc::new(self.connect(catalog.cluster().cluster, bucket, row, secret).await?)
+            }
         };
         let mut known = self.known.lock();
         if known.len() >= limits::SOURCES_CACHED_MAX {
@@ -84,13 +90,15 @@ impl SourceConnections {
         problems.sort();
         problems
     }
-}
 
-impl SourceConnection {
-    async fn new(ctx: &Context, bucket: &Bucket, row: SourceBucket) -> Result<Self, Error> {
-        let (secret, cluster) =
-            (ctx.secrets.decrypt_source_secret_key(&row)?, ctx.catalog.cluster().cluster);
-        let client = match ctx.source_buckets.transport.get().cloned() {
+    async fn connect(
+        &self,
+        cluster: ClusterId,
+        bucket: &Bucket,
+        row: SourceBucket,
+        secret: Option<Secret>,
+    ) -> Result<SourceConnection, Error> {
+        let client = match self.transport.get().cloned() {
             Some(transport) => {
                 SourceClient::over(transport, cluster, row, secret.as_ref().map(Secret::expose))
             }
@@ -103,16 +111,18 @@ impl SourceConnection {
         };
         let client = client.map_err(|error| {
             tracing::error!(bucket = %bucket.name, %error, "the source of an adopted bucket cannot be used");
-            errors::unavailable()
+            source_errors::unavailable()
         })?;
-        Ok(Self {
+        Ok(SourceConnection {
             bucket: bucket.name.clone(),
             client,
             key_rules: OnceCell::new(),
             fault: Mutex::default(),
         })
     }
+}
 
+impl SourceConnection {
     pub async fn send(&self, request: SourceRequest<'_>) -> Result<Response<AnswerBody>, Error> {
         let key = request.key;
         let answer = self.client.send_once(request).await;
@@ -136,6 +146,6 @@ impl SourceConnection {
         if let (None, Some(fault)) = (former, fault) {
             tracing::warn!(fault, "the source of an adopted bucket is failing");
         }
-        answer.map_err(|error| errors::error_about(key, error))
+        answer.map_err(|error| source_errors::error_about(key, error))
     }
 }

@@ -1,20 +1,19 @@
-//! Finds the source of a copy whose `x-amz-copy-source` contains `+`.
-//!
-//! AWS reads it as a space, which is how Go's `QueryEscape` writes one. MinIO reads it literally, and
-//! some of its clients do not escape a plus sign. To serve both, the literal key is tried first.
+//! Finds the source of a copy whose `x-amz-copy-source` contains `+`.  AWS reads it as a space, which is how Go's
+//! `QueryEscape` writes one. MinIO reads it literally, and some of its clients do not escape a plus sign. To serve
+//! both, the literal key is tried first.
 
 use std::sync::Arc;
 
 use http::HeaderValue;
 use s3s::Body;
 
-use super::SOURCE;
+use crate::adopted;
 use crate::call::{Call, Context};
+use crate::copy_source::{self, SOURCE};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::operation::S3Operation;
 use crate::reply::Reply;
-use crate::s3;
 
 /// The header with a space for each plus sign in its key, if the request is a copy and has one.
 pub fn other_reading(call: &Call) -> Option<HeaderValue> {
@@ -22,8 +21,8 @@ pub fn other_reading(call: &Call) -> Option<HeaderValue> {
         return None;
     }
 
-    let text = super::source_text(call);
-    let (path, version) = text.split_at(text.find(super::VERSION).unwrap_or(text.len()));
+    let text = copy_source::source_text(call);
+    let (path, version) = text.split_at(text.find(copy_source::VERSION).unwrap_or(text.len()));
     if !path.contains('+') {
         return None;
     }
@@ -40,12 +39,12 @@ pub async fn copy_either(
     let mut second = without_body(&call);
     second.headers.insert(SOURCE, with_spaces);
 
-    let first_error = match s3::route(ctx, call).await {
+    let first_error = match adopted::dispatch(ctx, call).await {
         Err(error) if may_mean_absence(&error) => error,
         outcome => return outcome,
     };
 
-    match s3::route(ctx, second).await {
+    match adopted::dispatch(ctx, second).await {
         Err(error) if may_mean_absence(&error) => Err(first_error),
         outcome => outcome,
     }

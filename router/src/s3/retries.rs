@@ -1,7 +1,5 @@
 //! Records in the Raft log a client's retry of a write that may have ended without a command, such as a copy of a
-//! missing object.
-//!
-//! A stalled node may still hold the first attempt, which could succeed later and undo newer writes.
+//! missing object.  A stalled node may still hold the first attempt, which could succeed later and undo newer writes.
 //! `apply` rejects that attempt only if the log has its retry.
 
 use std::sync::Arc;
@@ -10,13 +8,13 @@ use http::StatusCode;
 use vaultaire_proto::level::RETRY_SCOPE_LEVEL;
 use vaultaire_proto::{GroupId, Operation as Command};
 
-use crate::call::{Call, Context};
+use crate::call::{Call, Context, attempt};
 use crate::error::Error;
 use crate::reply::Reply;
-use crate::{access, commit, request_id, s3};
+use crate::{access, commit, s3};
 
 pub fn is_retried_write(ctx: &Context, call: &Call) -> bool {
-    request_id::attempt_number(call).is_some_and(|number| number > 1)
+    attempt::number(call).is_some_and(|number| number > 1)
         && call.identity.user.is_some()
         && !call.operation.is_read()
         && ctx.catalog.supports(RETRY_SCOPE_LEVEL)
@@ -25,7 +23,7 @@ pub fn is_retried_write(ctx: &Context, call: &Call) -> bool {
 pub async fn dispatch(ctx: &Arc<Context>, call: Call) -> Result<Reply, Error> {
     let request = call.request_id();
     let object = call.bucket.clone().zip(call.key.clone());
-    let outcome = s3::dispatch(ctx, call).await;
+    let outcome = s3::dispatch_spellings(ctx, call).await;
 
     // After a server error, the client must expect that the write can still take effect. Denied requests must not
     // be able to fill the log.

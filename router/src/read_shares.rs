@@ -1,6 +1,6 @@
 //! Limits the response memory that reads of one backend may hold, so that an unresponsive backend cannot starve reads
-//! of the others. A small read holds its memory for as long as it waits for the backend. That wait is short only if
-//! the blob has other copies.
+//! of the others. A small read holds its memory for as long as it waits for the backend. That wait is short only if the
+//! blob has other copies.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,8 +10,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use vaultaire_proto::BackendId;
 use vaultaire_storage::error::Error as StorageError;
 
-use super::in_storage;
-use crate::body::incoming::acquire_share;
+use crate::error::Error;
+use crate::memory_budget::acquire_share;
+
+/// The error keeps its S3 form inside, which is restored when it is sent to the client.
+pub(crate) fn in_storage(error: Error) -> StorageError {
+    StorageError::Body { source: Box::new(error) }
+}
 
 #[derive(Debug)]
 pub struct ReadShares {

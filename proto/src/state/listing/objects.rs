@@ -3,9 +3,9 @@
 use crate::catalog::{ListItem, ListObjects, ListPage, ListedObject};
 use crate::id::BucketId;
 use crate::name::ObjectKey;
-use crate::state::query::cursor::{self, Cursor};
-use crate::state::query::merge::Listing;
-use crate::state::query::{PageStart, page_start, rolled_up};
+use crate::state::listing::cursor::{self, Cursor};
+use crate::state::listing::merge::Listing;
+use crate::state::listing::{PageStart, page_start, rolled_up};
 use crate::state::{key, rows};
 use crate::tables::Reader;
 

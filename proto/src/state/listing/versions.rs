@@ -9,10 +9,10 @@ use crate::name::ObjectKey;
 use crate::object::selector::VersionSelector;
 use crate::object::{Version, VersionEntry};
 use crate::state::key::{self, Prefix};
-use crate::state::query::cursor::{self, Cursor};
-use crate::state::query::list::first_head;
-use crate::state::query::merge::Listing;
-use crate::state::query::{PageStart, page_start, rolled_up};
+use crate::state::listing::cursor::{self, Cursor};
+use crate::state::listing::merge::Listing;
+use crate::state::listing::objects::first_head;
+use crate::state::listing::{PageStart, page_start, rolled_up};
 use crate::state::{alias, rows, version};
 use crate::tables::Reader;
 

@@ -1,9 +1,9 @@
-//! Converts the errors of an adopted bucket's source bucket into S3 errors for the client.
+//! The S3 errors of adopted buckets: those of the source bucket as the client receives them, and the cluster's own
+//! refusals.
 
 use http::{HeaderMap, StatusCode};
 use vaultaire_storage::source_bucket::refusal::{Refusal, SourceError};
 
-use crate::adopted::request;
 use crate::attributes;
 use crate::error::Error;
 use crate::error::code::Code;
@@ -43,7 +43,7 @@ const DETAILS: [&str; 17] = [
 ];
 
 pub fn shown(headers: &HeaderMap) -> HeaderMap {
-    request::kept(headers, |name| match name.starts_with("x-amz-") {
+    kept_headers(headers, |name| match name.starts_with("x-amz-") {
         true => !OF_STORE.contains(&name),
         false => HEADERS.contains(&name) || attributes::CONTENT_HEADERS.contains(&name),
     })
@@ -101,4 +101,48 @@ fn refused(key: &str, Refusal { status, code, message, mut details, headers }: R
     let error = if status == StatusCode::SERVICE_UNAVAILABLE { error.retry_later() } else { error };
     let details = DETAILS.into_iter().filter_map(|name| Some((name, details.remove(name)?)));
     details.fold(error, |error, (name, value)| error.detail(name, value))
+}
+
+pub fn changing() -> Error {
+    Error::slow_down("The bucket's migration is in a cutover; send the request again.")
+}
+
+/// The headers with certain names.
+pub fn kept_headers(headers: &HeaderMap, is_kept: impl Fn(&str) -> bool) -> HeaderMap {
+    let kept = headers.iter().filter(|(name, _)| is_kept(name.as_str()));
+    kept.map(|(name, value)| (name.clone(), value.clone())).collect()
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unsupported {
+    Setting,
+    Deletion,
+    AccessList,
+    Form,
+}
+
+impl Unsupported {
+    pub fn error(self) -> Error {
+        let (code, message) = match self {
+            Self::Setting => (
+                Code::NotImplemented,
+                "The bucket is adopted, so this setting belongs to the source bucket; change it \
+                 there, or here after its migration. Nothing was changed.",
+            ),
+            Self::Deletion => (
+                Code::InvalidBucketState,
+                "The bucket is adopted; an operator can detach it with `vaultaire unadopt`. Nothing was deleted.",
+            ),
+            Self::AccessList => (
+                Code::AccessControlListNotSupported,
+                "An adopted bucket does not support ACLs; use a policy.",
+            ),
+            Self::Form => (
+                Code::NotImplemented,
+                "An adopted bucket does not support POST uploads, because the source needs the \
+                 length in advance; use a presigned PUT.",
+            ),
+        };
+        Error::with(code, message)
+    }
 }

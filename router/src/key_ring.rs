@@ -1,6 +1,8 @@
 //! This node's cache of the *key ring*: the cluster's numbered master keys for SSE-S3. It is refreshed from the catalog
-//! every few seconds, and whenever a blob names an unknown key. Objects are encrypted by default only after a key
-//! has been *exported*, so that a copy of it exists outside the cluster.
+//! every few seconds, and whenever a blob names an unknown key. Objects are encrypted by default only after a key has
+//! been *exported*, so that a copy of it exists outside the cluster.
+
+pub mod named;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,12 +16,12 @@ use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pipeline::encrypt::MasterKey;
 
-use super::named::NamedKeys;
 use crate::auth::Secrets;
 use crate::error::Error;
+use crate::key_ring::named::NamedKeys;
 
 /// How late a node may learn that new objects are encrypted, or get a new key.
-const READ_EVERY: Duration = Duration::from_secs(10);
+pub(crate) const READ_EVERY: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub struct KeyRing {
@@ -168,6 +170,7 @@ mod tests {
     };
 
     use super::*;
+    use crate::key_ring::{KeyRing, READ_EVERY};
     use crate::request_id;
     use crate::test_support::world::{InvertedSecrets, RealClock};
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::StatusCode;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use vaultaire_proto::catalog::queries;
@@ -14,7 +13,7 @@ use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_storage::pipeline::encrypt::MasterKey;
 
 use crate::auth::Secrets;
-use crate::error::Error;
+use crate::error::{Error, map};
 
 /// How long a node keeps using a key after its key manager has stopped decrypting it.
 pub const KEPT_FOR: Duration = Duration::from_secs(60);
@@ -42,7 +41,10 @@ impl NamedKeys {
     pub async fn by_name(&self, name: &str) -> Result<MasterKey, Error> {
         let row = self.rows(Some(name.to_owned())).await?.pop();
         let why = "create it with `vaultaire encryption key create`";
-        self.by_number(row.ok_or_else(|| not_found(&format!("{name:?}; {why}")))?.number).await
+        self.by_number(
+            row.ok_or_else(|| map::no_such_named_key(&format!("{name:?}; {why}")))?.number,
+        )
+        .await
     }
 
     /// The key that a blob names.
@@ -64,10 +66,10 @@ impl NamedKeys {
         if exists { Err(error) } else { Ok(true) }
     }
 
-    pub(super) async fn row(&self, number: u32) -> Result<NamedKey, Error> {
+    pub(crate) async fn row(&self, number: u32) -> Result<NamedKey, Error> {
         let row = self.rows(None).await?.into_iter().find(|row| row.number == number);
         let why = "restore it from an export with `vaultaire encryption import`";
-        row.ok_or_else(|| not_found(&format!("{number}; {why}")))
+        row.ok_or_else(|| map::no_such_named_key(&format!("{number}; {why}")))
     }
 
     async fn open(&self, number: u32) -> Result<MasterKey, Error> {
@@ -81,10 +83,4 @@ impl NamedKeys {
             false => Ok(Vec::new()),
         }
     }
-}
-
-/// Like S3, this returns the error code of the key management service with the prefix `KMS.`.
-pub fn not_found(what: &str) -> Error {
-    let message = format!("There is no key {what}.");
-    Error::foreign("KMS.NotFoundException", StatusCode::BAD_REQUEST, Some(message))
 }

@@ -1,17 +1,19 @@
 //! Normalizes the object keys of a request, such as `a//b`, in a bucket that does so as its source bucket does.
-//! Permissions are checked afterwards, so they apply to the key that is really read or written. A `Deny` also
-//! applies to the spelling that was sent.
+//! Permissions are checked afterwards, so they apply to the key that is really read or written. A `Deny` also applies
+//! to the spelling that was sent.
 
 use vaultaire_proto::ObjectKey;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::key_rules::KeyRules;
+use vaultaire_storage::source_bucket::ownership_marker;
 
 use crate::access::{self, Wanted};
 use crate::attributes::url_encode;
 use crate::call::{Call, Context};
-use crate::copy::{SOURCE, SourceName};
+use crate::copy_source::{SOURCE, SourceName};
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::{gate, key_readings};
 
 /// The parameters of listings that are compared with keys.
 const PREFIXES: [&str; 4] = ["key-marker", "marker", "prefix", "start-after"];
@@ -84,5 +86,35 @@ pub fn normalize_source(
 
     call.headers.insert(SOURCE, header.try_into().map_err(|_| Error::new(Code::InvalidArgument))?);
     source.key = key;
+    Ok(())
+}
+
+/// A rollback may write the object to the source bucket, so its key needs the permissions that it would need there.
+pub async fn check_key(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<(), Error> {
+    call.key.as_ref().map_or(Ok(()), check_not_ownership_marker)?;
+    check_other_readings(ctx, bucket, Wanted::of(call)).await
+}
+
+pub fn check_not_ownership_marker(key: &ObjectKey) -> Result<(), Error> {
+    match key.as_str() == ownership_marker::KEY {
+        true => Err(Error::with(
+            Code::AccessDenied,
+            "Access Denied: this key is the cluster's ownership marker.",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// A store or a proxy may resolve `a/../b` to `b`, so the request needs permission on that key too.
+pub async fn check_other_readings(
+    ctx: &Context,
+    bucket: &Bucket,
+    wanted: Wanted<'_>,
+) -> Result<(), Error> {
+    let Some(key) = wanted.key else { return Ok(()) };
+    for other in key_readings::other_readings(key.as_str())? {
+        access::check(ctx, bucket, Wanted { key: Some(&gate::object_key(&other)?), ..wanted })
+            .await?;
+    }
     Ok(())
 }

@@ -1,6 +1,8 @@
 //! Remembers, for the read cache of adopted buckets, the source bucket's last response about each object, and which
-//! cache misses are waiting for a response. This only predicts whether a cached object will turn out to be
-//! unchanged. No response relies on it being current.
+//! cache misses are waiting for a response. This only predicts whether a cached object will turn out to be unchanged.
+//! No response relies on it being current.
+
+pub mod confirmation;
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -15,17 +17,19 @@ use vaultaire_proto::row::source_bucket::SourceBucket;
 use vaultaire_storage::cache::piece::Content;
 use vaultaire_storage::cache::{JOIN_WAIT_MAX, ReadCache};
 
-use super::confirmation::UnconfirmedRanges;
 use crate::field_hasher::FieldHasher;
+use crate::known_objects::confirmation::UnconfirmedRanges;
 
 /// One object is remembered for so many bytes of the cache, within these bounds.
 const CACHE_BYTES_PER_OBJECT: u64 = 128 * 1024;
+
 const OBJECTS_MIN: u64 = 16 * 1024;
+
 const OBJECTS_MAX: u64 = 4 * 1024 * 1024;
 
 /// A digest of bucket, key and requested version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct ObjectName(pub [u8; 16]);
+pub(crate) struct ObjectName(pub [u8; 16]);
 
 impl ObjectName {
     pub fn new(
@@ -45,7 +49,7 @@ impl ObjectName {
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Knowledge {
+pub(crate) enum Knowledge {
     Cacheable {
         content: Content,
         /// `None`: no client has asked for them yet.

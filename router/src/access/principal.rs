@@ -158,6 +158,7 @@ fn is_of_web_identity(key: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::access::principal::Principal;
 
     #[test]
     fn records_name_the_admin_token_behind_a_sign_in_code() {
