@@ -154,6 +154,8 @@ pub enum RegionAnswer {
         site_sequence: u64,
         /// An operator has paused deletions, so no other site may expire shared versions.
         has_paused_deletions: bool,
+        /// The answering region refuses writes or cannot read some objects, so clients are no better off there.
+        is_unfit: bool,
     },
 }
 

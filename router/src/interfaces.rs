@@ -83,6 +83,9 @@ pub trait Regions: Send + Sync + Debug {
 
     /// The time since the last client request to a replicated bucket, or `u64::MAX` without any.
     fn idle_ms(&self) -> u64;
+
+    /// Whether this region refuses writes or cannot read some objects, whatever the other regions report.
+    fn is_unfit(&self) -> bool;
 }
 
 /// Reaches the webhooks of the cluster.

@@ -394,6 +394,11 @@ impl BackendSelector {
         }
     }
 
+    /// Whether a cloud has failed several probes in a row.
+    pub fn is_silent_cloud(&self, backend: BackendId) -> bool {
+        self.silent_clouds.read().contains(&backend)
+    }
+
     pub fn set_silent_clouds(&self, clouds: BTreeSet<BackendId>) {
         *self.silent_clouds.write() = clouds;
     }

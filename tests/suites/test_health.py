@@ -353,7 +353,7 @@ def test_a_cloud_outage(site, monitor):
     with ThreadPoolExecutor(1) as pool, paused(site.minio_process):
         # Providers charge for probes, so only a request reveals an outage.
         pool.submit(node.s3.get_object, Bucket=BUCKET, Key="old-0")
-        prometheus.expect("BackendUnwell cold")
+        prometheus.expect("BackendUnwell cold", "ObjectsUnavailable cold")
     prometheus.expect_health()
     node.assert_serves(objects)
 

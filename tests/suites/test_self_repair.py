@@ -217,6 +217,29 @@ def test_a_cloud_without_its_section_is_a_problem(mounted_site):
     assert [problem["subject"] for problem in node.problems("objects_unavailable")] == ["cold"]
 
 
+def test_a_cloud_that_was_emptied_while_the_node_was_stopped_is_a_problem(mounted_site):
+    store, section = mounted_site.minio()
+    node = mounted_site.one_node(disks=1, sections=section)
+    node.cli("backup", "cloud", "on")
+    node.put("photo", 2 * MIB)
+    node.cli("tier", "move", f"s3://{BUCKET}/photo", "--to", "cold", "--wait")
+    eventually(lambda: node.blob_files(2 * MIB), lambda files: not files, "the deletion of the move's source")
+    node.stop()
+
+    # The day's scrub of the cloud has ended.
+    now_ms = int(time.time() * 1000)
+    ended = dict(began_ms=now_ms, ended_ms=now_ms, shard=1, after=None, copies=1, bytes=0, damaged=0)
+    (node.metadata.files / "scrub.json").write_text(json.dumps({"format": 1, "backends": {"2": ended}}))
+
+    (bucket,) = (one["Name"] for one in store.list_buckets()["Buckets"])
+    for one in store.list_objects_v2(Bucket=bucket)["Contents"]:
+        if "identity" not in one["Key"]:
+            store.delete_object(Bucket=bucket, Key=one["Key"])
+
+    node.start()
+    eventually(lambda: node.problems("objects_unreadable"), bool, "the problem")
+
+
 def test_the_loss_of_one_of_two_disks_stays_a_problem(mounted_site):
     node = mounted_site.one_node(disks=2)
     node.fill("photo")
@@ -238,16 +261,24 @@ def test_a_bucket_that_needs_a_full_disk_is_a_problem(mounted_site):
         eventually(lambda: node.problems("writes_refused"), bool, "the problem")
 
 
-def test_a_changed_secret_file_is_a_problem_until_it_is_restored(site):
+def test_a_damaged_secret_file_is_written_again_or_reported(site):
     node = site.one_node(disks=1)
     file = node.data_dir / "secrets.key"
     secret = file.read_text()
 
-    for damaged in ("0" * 64, secret[:20]):
-        file.write_text(damaged)
-        wait_until(lambda: "secret_file_damaged" in node.attempt("info").stdout, "the problem")
-        file.write_text(secret)
-        wait_until(lambda: "secret_file_damaged" not in node.attempt("info").stdout, "the end of the problem")
+    file.write_text("0" * 64)
+    wait_until(lambda: file.exists() and file.read_text() == secret, "the rewritten file")
+    assert (node.data_dir / "secrets.key.damaged").read_text() == "0" * 64
+
+    # The name of the temporary file is taken, so the next write fails.
+    obstacle = node.data_dir / "secrets.new"
+    obstacle.mkdir()
+    file.unlink()
+    wait_until(lambda: "secret_file_damaged" in node.attempt("info").stdout, "the problem")
+
+    obstacle.rmdir()
+    wait_until(lambda: "secret_file_damaged" not in node.attempt("info").stdout, "the end of the problem")
+    assert file.read_text() == secret
 
 
 def test_a_deleted_journal_is_a_problem(site):

@@ -45,7 +45,7 @@ pub enum Error {
 
     /// The directory holds files that no node wrote.
     #[error(
-        "{path} is not empty and is not a node's data directory ({found} is in it); choose an empty one with --data-dir. If a node's vaultaire.lock was deleted, make sure that the node is stopped, and create that file again, empty"
+        "{path} is not empty and is not a node's data directory ({found} is in it); choose an empty one with --data-dir. If a node's vaultaire.lock was deleted, make sure that the node is stopped, and create that file again, empty. If its metadata was deleted, run `vaultaire cluster restore` or `vaultaire cluster join` with a new directory"
     )]
     DataDirForeign { path: PathBuf, found: String },
 

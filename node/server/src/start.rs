@@ -13,5 +13,6 @@ pub mod live_settings;
 pub mod bootstrap;
 pub mod environment;
 pub mod notify;
+pub mod secret_file;
 pub mod stopwatch;
 pub mod contexts;

@@ -477,6 +477,16 @@ pub(crate) fn renew(context: &mut Context<'_>) {
     }
 }
 
+/// Withdraws every permission to read stale versions. One from before a loss of data must not cover that loss, and may
+/// have been withdrawn in the lost history.
+pub(crate) fn end_stale_reads(context: &mut Context<'_>) {
+    for mut row in rows::all::<Bucket>(context.tables, &key::all(Prefix::Bucket)) {
+        if row.rules.stale_reads_until.take().is_some() && row.phase != BucketPhase::Deleted {
+            put_changed(context, row);
+        }
+    }
+}
+
 pub(crate) fn put_changed(context: &mut Context<'_>, row: Bucket) -> Response {
     let generation = row.generation.saturating_add(generation_step(context));
     put_unsettled(context, Bucket { generation, settled: false, ..row })

@@ -3,6 +3,7 @@
 use crate::level::{EVALUATOR_LEVEL, IDENTITY_LEVEL, MIRROR_LEVEL};
 use crate::response::Response;
 use crate::row::ClusterStatus;
+use crate::state::bucket;
 use crate::state::context::Context;
 use crate::state::site::mirroring;
 use crate::state::{cluster_status, remote, site_changes, sso};
@@ -33,6 +34,9 @@ pub(crate) fn raise(context: &mut Context<'_>, command_level: u32) -> Response {
     if enables_mirroring {
         mirroring::refresh(context);
         site_changes::fill_if_restored(context);
+    }
+    if enables_mirroring && is_restored {
+        bucket::end_stale_reads(context);
     }
     response
 }

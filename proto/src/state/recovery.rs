@@ -3,9 +3,11 @@
 //! generation takes its IDs from a separate range, and all earlier write epochs are closed.
 
 use crate::id::NodeId;
+use crate::level::REFILL_LEVEL;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::ClusterRow;
+use crate::state::cluster_status;
 use crate::state::context::{ApplyResult, Context};
 use crate::state::{backend, bucket, epoch, key, member, reconciliation, remote, rows, tiering};
 
@@ -29,6 +31,9 @@ pub(crate) fn begin_generation(
     if !context.group.is_shard() {
         member::keep_only(context, recovered_node)?;
         bucket::renew(context);
+        if cluster_status::get(context.tables).command_level >= REFILL_LEVEL {
+            bucket::end_stale_reads(context);
+        }
         backend::renew(context);
         tiering::renew(context);
         remote::pause_all(context);

@@ -6,6 +6,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::BucketExtras;
 use crate::row::replication::{Receipt, RecoveryPointNote, Remote, SILENCE_MIN_MS, USER_PREFIX};
+use crate::state::bucket;
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::{cluster_status, revision, rows, site_changes};
@@ -60,6 +61,9 @@ pub(crate) fn pause(context: &mut Context<'_>, name: &str, is_paused: bool) -> A
 /// Does nothing if the remote was deleted, since nothing can be awaited from it.
 pub(crate) fn await_refill(context: &mut Context<'_>, name: &str, awaits_refill: bool) -> Response {
     if let Some(row) = rows::get::<Remote>(context.tables, &key::remote(name)) {
+        if awaits_refill && !row.awaits_refill {
+            bucket::end_stale_reads(context);
+        }
         rows::put(context.tables, key::remote(name), &Remote { awaits_refill, ..row });
     }
     Response::Done

@@ -77,7 +77,7 @@ async fn is_shared(
 }
 
 /// Whether no other node, and no other disk of its tier, can have copies of what a backend holds.
-fn is_alone(row: &BackendRow, all: &[BackendRow]) -> bool {
+pub fn is_alone(row: &BackendRow, all: &[BackendRow]) -> bool {
     let mut disks = all.iter().filter(|other| !other.state.is_gone() && other.node.is_some());
     disks.all(|other| other.node == row.node && (other.id == row.id || other.tier() != row.tier()))
 }

@@ -315,3 +315,35 @@ def declared_rollback(case):
     eu.stop()
     eu.start()
     becomes_ready(eu)
+
+
+def allowance_before_restore(case):
+    """A permission for stale reads in the backup does not make the restored region ready."""
+    eu, us = case.both_ways()
+    eu.cli("replication", "allow-stale-reads", BUCKET)
+    restore = back_up(eu)
+    put(us, "state", b"new")
+    us.wait()
+
+    us.line.cut()
+    restore()
+    eu.start()
+    stays_unready(eu, "lost data")
+
+    us.line.heal()
+    becomes_ready(eu)
+    equal(read(eu, "state"), b"new", "the first read after the restore")
+
+
+def blocked_region(case):
+    """A region whose only bucket refuses writes after a switchover leaves its clients to the other one."""
+    eu, us = case.both_ways()
+    for region in (eu, us):
+        becomes_ready(region)
+
+    eu.cli("replication", "switchover", BUCKET, "--to", "us", "--hold-until-cancel")
+    stays_unready(eu, "a switchover blocks writes")
+    becomes_ready(us)
+
+    eu.cli("replication", "switchover", BUCKET, "--to", "us", "--cancel")
+    becomes_ready(eu)

@@ -294,3 +294,25 @@ def migrated_name(case):
     eu.cli(*migrate, "--cut-over")
     eventually(lambda: all("was migrated at one site" in notes(site) for site in sites), "the exclusion")
     equal(eu.s3.get_object(Bucket="app", Key="state")["Body"].read(), b"migrated", "the object at eu")
+
+
+def no_better_site(case):
+    """A site that lacks some objects keeps its clients while the other site refuses writes."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    put(eu, "kept", b"x" * 200_000)
+    settled(*sites)
+    us.cli("site", "switchover", "--to", "eu")
+
+    config = Path(eu.nodes[0].config)
+    config.write_text(config.read_text().replace('write_to = ["hot"]', 'write_to = ["hot", "spare"]'))
+    eu.configure("", '[backends.spare]\nkind = "disk"\npath = "spare"\n')
+    eu.kill()
+    shutil.rmtree(Path(eu.folder, "disk-1"))
+    becomes_unready(us, "switchover")
+    eu.start()
+
+    eventually(lambda: reports(eu, "objects_unavailable"), "the problem")
+    becomes_ready(eu)
+    us.cli("site", "switchover", "--cancel")
+    becomes_ready(us)
+    becomes_unready(eu, "no reachable copy")

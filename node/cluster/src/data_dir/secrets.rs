@@ -157,6 +157,11 @@ impl SecretCipher {
         &self.path
     }
 
+    /// Whether the key file still has this key.
+    pub fn matches_file(&self) -> bool {
+        Self::open(&self.path).is_ok_and(|stored| stored.bytes == self.bytes)
+    }
+
     /// The content of the key file, for a node that joins the cluster and for exports.
     pub fn text(&self) -> Secret {
         Secret::new(format!("{}\n", hex::encode(self.bytes)))

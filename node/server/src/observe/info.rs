@@ -122,7 +122,7 @@ async fn check_cluster(ctx: &StatusContext) -> Result<ClusterCheck, Error> {
     Ok(ClusterCheck { info, is_complete })
 }
 
-/// The backends that some node has open. `None` if an earlier release does not report its own.
+/// The backends that work for some node. `None` if an earlier release does not report its own.
 fn usable_backends(replies: &[NodeReply]) -> Option<BTreeSet<u32>> {
     let reports = replies.iter().flatten();
     let is_known = reports.clone().all(|report| report.command_level >= PLACEMENT_LEVEL);

@@ -72,6 +72,13 @@ pub struct Watched {
 }
 
 impl Watched {
+    /// The backends that this node has opened itself, without the clouds that fail its probes.
+    fn usable_backends(&self) -> Vec<u32> {
+        let opened = self.registry.all().into_iter().filter(|one| !one.is_relayed());
+        let ids = opened.map(|one| one.id());
+        ids.filter(|id| !self.targets.is_silent_cloud(*id)).map(|id| id.0).collect()
+    }
+
     /// Open files stay writable after their directory was deleted or another file system was mounted over it.
     fn missing_data_dir(&self) -> Option<String> {
         let journal = self.journal.as_ref()?;
@@ -86,14 +93,10 @@ impl Watched {
 
     /// The node reads its key file only when it starts. A missing data directory is a problem of its own.
     fn damaged_secret_file(&self) -> Option<String> {
-        let path = self.cipher.path();
-        let is_intact =
-            SecretCipher::open(path).is_ok_and(|stored| stored.text() == self.cipher.text());
-
-        (!is_intact && self.missing_data_dir().is_none()).then(|| {
+        (!self.cipher.matches_file() && self.missing_data_dir().is_none()).then(|| {
             format!(
                 "{} no longer has the cluster's secret, so this node would not start again",
-                path.display()
+                self.cipher.path().display()
             )
         })
     }
@@ -398,13 +401,13 @@ impl SelfDiagnosis for NodeReadiness {
         let errors = problems
             .iter()
             .filter(|problem| !problem.is_warning() && problem.code != Code::NodeUnreachable);
-        let backends = self.watched.get().into_iter().flat_map(|watched| watched.registry.all());
+        let own_backends = self.watched.get().map(Watched::usable_backends).unwrap_or_default();
 
         wire::DescribeResponse {
             problems: errors.map(|problem| problem.message.clone()).collect(),
             health: problems.iter().map(Problem::to_wire).collect(),
             redundancy: self.watched.get().map(|watched| watched.metrics.blob_counts()),
-            own_backends: backends.filter(|one| !one.is_relayed()).map(|one| one.id().0).collect(),
+            own_backends,
             ..wire::DescribeResponse::default()
         }
     }

@@ -79,6 +79,7 @@ use crate::observe::status::StatusContext;
 use crate::observe::{info, monitor};
 use crate::start::engine::Engine;
 use crate::start::live_settings::LiveSettings;
+use crate::start::secret_file;
 
 /// The parts of a node that its workers share.
 pub struct WorkerParts {
@@ -155,6 +156,8 @@ pub fn spawn_all(
         "key-managers", encryption::health::PAUSE, () => |(), WorkerParts { engine, ready, context, .. }| {
             ready.key_health.step(engine.proposer.catalog(), &engine.cipher, &context.metrics)
         };
+        "secret-file", secret_file::PAUSE, ()
+            => |(), node| async move { secret_file::step(&node.engine.cipher, &node.data_dir) };
         "admin-token", token_sessions::PAUSE, TokenWatch::default()
             => |watch, node| watch.step(&node.status.identity);
         "key-usage", last_use::PAUSE, () => |(), node| node.store_key_usage();

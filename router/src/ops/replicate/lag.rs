@@ -64,13 +64,21 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
     }
 
     let idle_ms = ctx.settings.regions.as_ref().map_or(u64::MAX, |regions| regions.idle_ms());
+    let is_unfit = ctx.settings.regions.as_ref().is_some_and(|regions| regions.is_unfit());
     let site_sequence = sites::members(catalog).await?.membership.map_or(0, |own| own.sequence);
     let buckets = buckets.into_values().collect();
 
     // The caller may have just received a rule that was set after the pause.
     let current = queries::cluster_status(catalog, Consistency::Linearizable).await?;
     let has_paused_deletions = current.deletions_paused_at.is_some();
-    Ok(RegionAnswer::Lagging { receipts, buckets, idle_ms, site_sequence, has_paused_deletions })
+    Ok(RegionAnswer::Lagging {
+        receipts,
+        buckets,
+        idle_ms,
+        site_sequence,
+        has_paused_deletions,
+        is_unfit,
+    })
 }
 
 /// One shard's part of [`RemoteLag::failed_ms`].

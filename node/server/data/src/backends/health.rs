@@ -124,7 +124,7 @@ pub fn advice_if_failing(row: &BackendRow) -> Option<String> {
     ))
 }
 
-/// Clouds with data that no node can use. `usable` has the backends that the responding nodes have open.
+/// Clouds with data that no node can use. `usable` has the backends that work for a responding node.
 pub async fn of_unused_clouds(
     catalog: &dyn Catalog,
     usable: &BTreeSet<u32>,
@@ -140,8 +140,8 @@ pub async fn of_unused_clouds(
 
     let problems = clouds.iter().map(|row| {
         let message = format!(
-            "the objects in backend {0} cannot be read, because no running node has opened it: start a \
-             node whose configuration has a working section [backends.{0}]",
+            "the objects in backend {0} cannot be read, because no running node can use it: restore \
+             the access to it, or start a node whose configuration has a working section [backends.{0}]",
             row.name
         );
         Problem::new(Code::ObjectsUnavailable, &row.name, message)

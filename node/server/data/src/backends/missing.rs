@@ -115,7 +115,10 @@ impl MissingBackends {
             return error.to_string();
         }
         let name = self.full_name(named);
-        format!("{error}; if it is permanently lost, run `vaultaire backend remove {name} --lost`")
+        format!(
+            "{error}; if it is permanently lost, run `vaultaire backend remove {name} --lost`, and then \
+             restart this node to use a replacement"
+        )
     }
 
     /// Why a backend is missing; `None` if it is not.

@@ -171,7 +171,8 @@ impl Failback {
         if let Some(why) = removal {
             let removal = Some(format!(
                 "{why}. That command makes it an independent cluster, which may be ready and \
-                 accepts its old access keys, so first remove it from every load balancer"
+                 accepts its old access keys, so first remove it from every load balancer. If it joins again, add \
+                 it back only once `vaultaire site status` shows that it has all objects"
             ));
             return Ok(Observation { removal, ..Observation::default() });
         }
@@ -195,14 +196,20 @@ impl Failback {
         let senders = try_join_all(asked).await?;
         let is_empty = queries::buckets(catalog, STALE, None, String::new(), 1).await?.is_empty();
 
-        // Without another region, the remaining objects are better served here than nowhere.
-        let has_alternative = senders.iter().any(|sender| sender.region.is_some());
         let is_health_complete = self.health.is_complete();
-        let problems = self.health.problems().filter(|_| has_alternative).unwrap_or_default();
+        let problems = self.health.problems().unwrap_or_default();
         let missing_data = site_health::missing_data(catalog, &self.lost_copies, &problems).await?;
-        let obstacle = obstacle.or(missing_data);
-        let is_health_pending = has_alternative && !is_health_complete;
-        Ok(Observation { senders, is_empty, is_health_pending, obstacle, removal: None })
+
+        // Without a better region, the remaining objects are better served here than nowhere.
+        let has_alternative = senders.iter().any(|one| one.region.is_some() && !one.is_unfit);
+        Ok(Observation {
+            senders,
+            is_empty,
+            is_health_pending: has_alternative && !is_health_complete,
+            is_unfit: obstacle.is_some() || missing_data.is_some(),
+            obstacle: obstacle.or(missing_data.filter(|_| has_alternative)),
+            removal: None,
+        })
     }
 
     async fn sender(
@@ -234,6 +241,7 @@ impl Failback {
                 noted_at,
                 idle_ms,
                 site_sequence,
+                is_unfit,
             }) => {
                 let catalog = self.proposer.catalog();
                 if site_sequence > 0
@@ -253,6 +261,7 @@ impl Failback {
                     ));
                 }
                 sender.idle_ms = idle_ms;
+                sender.is_unfit = is_unfit;
                 sender.has_lost_data = has_lost_data && !buckets.is_empty();
                 sender.is_from_notes = are_from_notes;
                 sender.region = (!buckets.is_empty()).then_some(region);
@@ -365,6 +374,10 @@ impl Regions for Failback {
 
     fn idle_ms(&self) -> u64 {
         self.state.lock().reported_idle_ms(Instant::now())
+    }
+
+    fn is_unfit(&self) -> bool {
+        self.state.lock().is_unfit()
     }
 
     async fn catch_up(&self, bucket: &Bucket) {

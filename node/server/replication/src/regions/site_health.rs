@@ -3,8 +3,8 @@
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
-use vaultaire_data::buckets;
 use vaultaire_data::lifecycle::sites::shared_entry;
+use vaultaire_data::{buckets, region_clients};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::lifecycle::LifecycleState;
 use vaultaire_proto::row::replication::Remote;
@@ -15,7 +15,7 @@ use vaultaire_proto::site::digest::Agreement;
 use vaultaire_proto::site::membership::{SiteView, is_mirroring};
 use vaultaire_proto::{Catalog, Consistency, TimeMs};
 use vaultaire_router::lost_copies::LostCopies;
-use vaultaire_router::regions::repairing::has_shared_copies;
+use vaultaire_router::regions::repairing::{has_shared_copies, is_alone};
 use vaultaire_runtime::grpc::labels::full_backend;
 use vaultaire_runtime::health::code::Code;
 use vaultaire_runtime::health::{CLUSTER, Problem};
@@ -36,6 +36,14 @@ pub async fn problems(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
         let lag = filling::obstacle(proposer, &sites).await?;
         problems.extend(lag.map(|why| Problem::new(Code::SiteLags, CLUSTER, why)));
     }
+
+    let remotes = region_clients::all(proposer.catalog(), STALE).await?;
+    problems.extend(remotes.iter().filter(|remote| remote.is_restored).map(|Remote { name, .. }| {
+        let message = format!(
+            "a restore has paused replication to {name}: run `vaultaire replication remote resume {name}`"
+        );
+        Problem::new(Code::ReplicationBlocked, name, message)
+    }));
 
     let switchover = stored_switchovers::find(proposer, STALE, None).await?;
     if let Some(row) = switchover.filter(|row| row.blocked_until() > Some(now)) {
@@ -115,11 +123,11 @@ pub async fn obstacle(
     if let Some(switchover) = stored_switchovers::holding_site(proposer, STALE).await? {
         return Ok(Some(describe_block(&switchover)));
     }
-    if filling::peers(sites).is_empty() {
+    if remotes.is_empty() {
         return Ok(None);
     }
 
-    let why = "a switchover blocks writes to all buckets of this site: `vaultaire site status` lists \
+    let why = "a switchover blocks writes to all buckets here: `vaultaire replication status` lists \
         them, and `vaultaire replication switchover BUCKET --cancel` ends a block";
     Ok(is_switched_over(proposer).await?.then(|| why.to_owned()))
 }
@@ -136,10 +144,16 @@ pub async fn missing_data(
         return Ok(Some(why));
     }
 
-    let Some(why) = find(Code::ObjectsUnreadable) else { return Ok(None) };
-    for row in queries::backends(catalog, STALE).await? {
-        if row.state == BackendState::Lost && has_shared_copies(catalog, examined, row.id).await? {
-            return Ok(Some(why));
+    let unreadable = find(Code::ObjectsUnreadable);
+    let rows = queries::backends(catalog, STALE).await?;
+    for row in rows.iter().filter(|row| row.state == BackendState::Lost) {
+        // Health counts an object as unreadable only after its repair from another region has failed.
+        let had_only_copies = (row.node.is_none() || is_alone(row, &rows)).then(|| {
+            format!("the objects of the lost backend {} are being repaired", full_backend(row))
+        });
+        let why = unreadable.clone().or(had_only_copies);
+        if why.is_some() && has_shared_copies(catalog, examined, row.id).await? {
+            return Ok(why);
         }
     }
     Ok(None)
@@ -151,13 +165,13 @@ pub async fn incomplete_restore(
     remotes: &[Remote],
 ) -> Result<Option<String>, Error> {
     let peers = filling::peers(sites);
-    if peers.is_empty() {
+    if peers.is_empty() && remotes.is_empty() {
         return Ok(None);
     }
 
     if let Some(disk) = disk_missing_after_restore(proposer.catalog()).await? {
         return Ok(Some(format!(
-            "this site was restored, and cannot read the data on disk {disk}: join that machine \
+            "this cluster was restored, and cannot read the data on disk {disk}: join that machine \
              again, or run `vaultaire backend remove {disk} --lost`"
         )));
     }

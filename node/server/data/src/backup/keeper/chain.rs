@@ -82,6 +82,11 @@ impl Chain {
         Ok(chain)
     }
 
+    /// Whether the backend has had no backup since the chain was opened.
+    pub fn is_first_on_backend(&self) -> bool {
+        self.last_name == TimeMs(0)
+    }
+
     /// Moves the chain's end to the present without storing the entries in between. A full backup must follow.
     pub fn skip_to_present(&mut self, plan: &Plan) -> Result<(), Error> {
         let replicas = self.source.groups.replicas().iter();

@@ -12,6 +12,7 @@ use vaultaire_cluster::runtime::executor::{Executor, blocking};
 use vaultaire_proto::TimeMs;
 use vaultaire_router::targets::BackendSelector;
 use vaultaire_runtime::config::gc::millis;
+use vaultaire_storage::backend::Backend;
 use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::error::Class;
 
@@ -127,7 +128,7 @@ impl Destination {
             let mut chain = match self.chain.take().filter(|chain| chain.label.settings == settings)
             {
                 Some(chain) => chain,
-                None => Chain::open(&self.source, backend, plan).await?,
+                None => self.open_chain(backend, plan).await?,
             };
             chain.backend = Arc::clone(backend);
 
@@ -138,6 +139,16 @@ impl Destination {
             }
         }
         Err(Error::Unmet("the log was purged during the full backup".to_owned()))
+    }
+
+    async fn open_chain(&self, backend: &Arc<dyn Backend>, plan: &Plan) -> Result<Chain, Error> {
+        let chain = Chain::open(&self.source, backend, plan).await?;
+
+        // Unless backups are new in this cloud, someone has deleted them, and may have deleted blobs too.
+        if plan.disk.is_none() && chain.is_first_on_backend() {
+            self.targets.damaged.request_scrub(backend.id());
+        }
+        Ok(chain)
     }
 
     /// Returns whether the chain can still be continued.

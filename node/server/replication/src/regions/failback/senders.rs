@@ -48,6 +48,7 @@ pub struct Backlogs {
     pub idle_ms: u64,
     /// The number of its latest change of identities and settings. 0: it is not a site.
     pub site_sequence: u64,
+    pub is_unfit: bool,
 }
 
 /// Asks one remote. `old_notes` are the progress reports from before the absence ended, which say nothing about the
@@ -64,7 +65,9 @@ pub async fn ask(
     let status = queries::cluster_status(catalog, Consistency::Stale).await?;
 
     match answer {
-        Ok(RegionAnswer::Lagging { receipts, buckets, idle_ms, site_sequence, .. }) => {
+        Ok(RegionAnswer::Lagging {
+            receipts, buckets, idle_ms, site_sequence, is_unfit, ..
+        }) => {
             let has_lost_data = !receipts.iter().all(|one| note_of(&notes, one).is_some());
             let noted = receipts.iter().filter_map(|one| note_of(&notes, one));
             let noted_at = noted.map(|note| note.noted_at).min();
@@ -75,6 +78,7 @@ pub async fn ask(
                 noted_at,
                 idle_ms,
                 site_sequence,
+                is_unfit,
             }))
         }
         Err(RegionError::OlderRelease) => {

@@ -29,6 +29,8 @@ const LOOK_OLDER: Duration = Duration::from_secs(10 * 60);
 /// How long an absence waits for health to show whether all objects can be read. A scan of a large cluster takes
 /// hours, but finds widespread damage in its first pages.
 const HEALTH_WAIT_MAX: Duration = Duration::from_secs(60);
+/// How long an absence waits for a sender that has a backlog and stops responding, since it may only be restarting.
+const RESTART_WAIT: Duration = Duration::from_secs(30);
 /// The most lagging buckets that the response to a health check names.
 const NAMED_MAX: usize = 5;
 
@@ -40,6 +42,8 @@ pub struct Observation {
     pub is_empty: bool,
     /// Another region could serve, and health may not show yet that objects here cannot be read.
     pub is_health_pending: bool,
+    /// This region has an obstacle, or lacks objects.
+    pub is_unfit: bool,
     /// Why this region takes no clients, whatever the senders report.
     pub obstacle: Option<String>,
     /// The same, if another site has removed this one.
@@ -59,6 +63,8 @@ pub struct Sender {
     /// The metadata records that this region has not received all lost data from the sender yet.
     pub awaits_refill: bool,
     pub is_from_notes: bool,
+    /// The sender has an obstacle, or lacks objects.
+    pub is_unfit: bool,
     /// The time since the sender's last client request.
     pub idle_ms: u64,
     pub lagging: Vec<Lagging>,
@@ -127,6 +133,10 @@ pub struct State {
     held: BTreeMap<BucketName, String>,
     /// The last observed reason why another site has removed this one.
     removal: Option<String>,
+    /// As of the last observation.
+    is_unfit: bool,
+    /// When each sender last prolonged the current absence with a backlog.
+    behind_at: BTreeMap<String, Instant>,
 }
 
 impl State {
@@ -208,6 +218,10 @@ impl State {
         self.old_notes.get_or_insert(notes).clone()
     }
 
+    pub fn is_unfit(&self) -> bool {
+        self.is_unfit
+    }
+
     pub fn is_recovering(&self, sender: &str) -> bool {
         self.recovering_from.contains(sender)
     }
@@ -243,7 +257,9 @@ impl State {
             return;
         }
 
-        let Observation { senders, is_empty, is_health_pending, obstacle, removal } = observation;
+        let Observation { senders, is_empty, is_health_pending, is_unfit, obstacle, removal } =
+            observation;
+        self.is_unfit = is_unfit;
         self.removal.clone_from(&removal);
         self.note_problems(&senders, now);
         let lost = senders.iter().filter(|sender| self.shows_loss(sender, is_empty));
@@ -321,12 +337,23 @@ impl State {
             senders.iter().filter_map(|one| one.unknown.clone()).collect();
         let mut held = BTreeMap::new();
         for sender in senders {
+            let behind_at = self.behind_at.get(&sender.name);
+            if !sender.is_reachable && behind_at.is_some_and(|at| now - *at < RESTART_WAIT) {
+                reasons.push(format!(
+                    "{} has writes for this region, and has stopped responding: waiting up to {} \
+                     seconds for it",
+                    sender.name,
+                    RESTART_WAIT.as_secs()
+                ));
+            }
+
             let is_recovering = self.is_recovering(&sender.name);
             for lagging in &sender.lagging {
                 let since = self.problems_since.get(&(sender.name.clone(), lagging.bucket.clone()));
                 let is_stalled = since.is_some_and(|since| now - *since >= STALLED_AFTER);
                 if is_recovering || !is_stalled {
                     reasons.push(lagging.reason(sender));
+                    self.behind_at.insert(sender.name.clone(), now);
                 } else {
                     held.insert(lagging.bucket.clone(), lagging.problem_while_held(sender));
                 }
@@ -354,6 +381,7 @@ impl State {
         let senders = Mutex::new(regions.collect());
         self.phase = Phase::CaughtUp(Arc::new(Return { senders, ..Return::default() }));
         self.recovering_from.clear();
+        self.behind_at.clear();
         self.health_pending_since = None;
         self.held = held;
     }
@@ -525,6 +553,18 @@ mod tests {
         assert_eq!(changes(Sender { has_lost_data: true, ..behind("") }), [("us".into(), true)]);
         assert_eq!(changes(Sender { awaits_refill: true, ..behind("quota") }), []);
         assert_eq!(changes(Sender { awaits_refill: true, ..current() }), [("us".into(), false)]);
+    }
+
+    #[test]
+    fn a_region_that_is_behind_waits_for_the_restart_of_its_sender_but_not_for_longer() {
+        let mut node = Node::ready();
+        node.state.leave();
+        node.second(behind("")).unwrap_err();
+
+        for _ in 1..RESTART_WAIT.as_secs() {
+            assert!(node.second(unreachable()).unwrap_err().contains("stopped responding"));
+        }
+        node.second(unreachable()).unwrap();
     }
 
     #[test]
