@@ -114,6 +114,34 @@ pub struct ReplicasSent {
     pub links: Vec<LinkNews>,
 }
 
+impl ReplicasSent {
+    /// Moves each refusal after the first into a command of its own, because a command queues at most one event
+    /// notification. The returned commands may be committed in any order, after this one.
+    pub fn split_off_refusals(&mut self) -> Vec<Self> {
+        let contact = Contact { heard: None, ..self.contact.clone() };
+        let mut has_refusal = false;
+        let mut commands = Vec::new();
+
+        for news in &mut self.links {
+            let is_further_refusal = |delivery: &mut Delivery| {
+                delivery.refusal.is_some() && std::mem::replace(&mut has_refusal, true)
+            };
+            for refusal in news.deliveries.extract_if(.., is_further_refusal) {
+                let links = vec![LinkNews {
+                    bucket: news.bucket,
+                    link: news.link,
+                    destination_id: news.destination_id,
+                    problem: news.problem.clone(),
+                    deliveries: vec![refusal],
+                    taken: Vec::new(),
+                }];
+                commands.push(Self { contact: contact.clone(), links });
+            }
+        }
+        commands
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkNews {
     pub bucket: BucketId,

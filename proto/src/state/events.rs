@@ -24,7 +24,8 @@ pub const WAITING_MAX: u64 = 100_000;
 /// The most notifications that one command removes.
 const REMOVED_MAX: usize = 1000;
 
-/// Queues the notifications for a change of a version, one for each webhook whose rules select it.
+/// Queues the notifications for a change of a version, one for each webhook whose rules select it. A command reports
+/// at most one change, because its position in the log is the key of the notification.
 pub(crate) fn report(
     context: &mut Context<'_>,
     bucket: BucketId,

@@ -15,6 +15,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -51,6 +52,8 @@ const JOBS_MAX: usize = 32;
 const OLD_JOBS_MAX: usize = 24;
 /// No job starts while this many deliveries wait for a note.
 const UNRECORDED_MAX: usize = 4 * DELIVERIES_MAX;
+/// How many refusals are committed at once.
+const COMMITS_MAX: usize = 128;
 /// How often the backlog is polled: while it has rows, and otherwise.
 const LOOK_BUSY: Duration = Duration::from_millis(20);
 const LOOK_IDLE: Duration = Duration::from_millis(100);
@@ -494,11 +497,16 @@ impl Shipment {
             && self.context.proposer.catalog().supports(FOREIGN_CONTACT_LEVEL);
         let contact =
             Contact { remote, heard, problem, guard_percent, is_foreign, ..Contact::default() };
-        let sent = ReplicasSent { contact, links };
-        self.context
-            .proposer
-            .commit_accepted(&self.remote, self.shard, Operation::ReplicasSent(sent))
-            .await?;
-        Ok(())
+        let mut sent = ReplicasSent { contact, links };
+        let refusals = sent.split_off_refusals();
+
+        self.commit(sent).await?;
+        let commits = Vec::from_iter(refusals.into_iter().map(|refusal| self.commit(refusal)));
+        stream::iter(commits).buffer_unordered(COMMITS_MAX).try_collect().await
+    }
+
+    async fn commit(&self, sent: ReplicasSent) -> Result<(), Error> {
+        let operation = Operation::ReplicasSent(sent);
+        self.context.proposer.commit_accepted(&self.remote, self.shard, operation).await.map(drop)
     }
 }

@@ -7,17 +7,19 @@ use crate::command::{
 };
 use crate::id::order::TIME_MAX;
 use crate::id::{BackendId, BucketId, VersionId};
+use crate::name::BucketName;
 use crate::object::replication_status::ReplicationStatus;
 use crate::object::selector::VersionSelector;
 use crate::object::{Blob, INLINE_PARTS_MAX, Version};
 use crate::rejection::Rejection;
 use crate::response::Response;
+use crate::row::events::{EventRule, ShardEvents};
 use crate::row::link::{Contact, Lane};
 use crate::row::{BackendState, BucketPhase, Versioning};
 use crate::state::key::{self, Prefix};
 use crate::state::tests::regions::site::{NAMES, Site, rule, with_existing};
-use crate::state::tests::shard::BUCKET;
-use crate::state::{link, rows, unsent, version};
+use crate::state::tests::shard::{BUCKET, USER};
+use crate::state::{events, link, rows, unsent, version};
 use crate::tables::scan;
 use crate::time::TimeMs;
 
@@ -301,6 +303,38 @@ fn a_marker_before_the_first_contact_does_not_tighten_the_guard() {
     }
     let link = eu.link("us");
     assert_eq!((link.new.count, link.held.count), (2001, 0));
+}
+
+#[test]
+fn each_refused_version_gets_an_event_notification() {
+    let (mut eu, mut us) = eu_and_us();
+    let rule = EventRule {
+        webhook: "hook".to_owned(),
+        events: vec!["s3:Replication:*".to_owned()],
+        ..EventRule::default()
+    };
+    let bucket = BucketName::parse("photos").unwrap();
+    let events = ShardEvents { generation: 1, bucket, owner: USER, rules: vec![rule] };
+    eu.shard.done(Operation::ConfigureEvents { bucket: BUCKET, events });
+    for key in ["a", "b", "c"] {
+        eu.put(key);
+    }
+
+    let refusals = eu.parcels("us", Lane::New).iter().map(|parcel| parcel.refused()).collect();
+    let Operation::ReplicasSent(mut first) = eu.exchange(&mut us, refusals) else {
+        panic!("no progress report")
+    };
+    let others = first.split_off_refusals();
+    for sent in [first].into_iter().chain(others) {
+        eu.shard.done(Operation::ReplicasSent(sent));
+    }
+
+    let pending = events::pending(&eu.shard.tables, "hook", 10);
+    assert_eq!(
+        Vec::from_iter(pending.iter().map(|(_, event)| event.key.as_str())),
+        ["a", "b", "c"]
+    );
+    assert_eq!(eu.link("us").except(), 3);
 }
 
 #[test]
