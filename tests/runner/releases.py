@@ -11,7 +11,8 @@ from runner.processes import ROOT, Command
 from runner.session import BUILD_DIR
 
 UPGRADED_FROM = ["3eb1cf6", "9a8d5c8", "0bab28d"]
-LEVEL_FILE = "proto/src/command/level.rs"
+LEVEL_FILE = "proto/src/level.rs"
+RELEASED_LEVEL_FILE = "proto/src/command/level.rs"
 
 
 def binary(release: str) -> Path:
@@ -42,12 +43,12 @@ def build(release: str) -> bool:
 
 
 def has_current_command_level(release: str) -> bool:
-    released = processes.capture(["git", "show", f"{release}:{LEVEL_FILE}"], timeout_s=60)
+    released = processes.capture(["git", "show", f"{release}:{RELEASED_LEVEL_FILE}"], timeout_s=60)
     return _command_level(released.output) == _command_level((ROOT / LEVEL_FILE).read_text())
 
 
 def _command_level(source: str) -> int:
     found = re.search(r"const COMMAND_LEVEL: u32 = (\d+);", source)
     if not found:
-        raise RuntimeError(f"{LEVEL_FILE} has no command level: {source[:200]}")
+        raise RuntimeError(f"found no command level in: {source[:200]}")
     return int(found[1])
