@@ -3,11 +3,11 @@
 //! ```text
 //! files, folders        a file or folder -> a log, whatever its format
 //! input, encodings      one file, opened, decompressed and decoded
-//! formats               which reader a file needs
+//! formats, read_options which reader a file needs, and how it reads
 //! csv, s3, cloudwatch, cloudtrail, google, azure, minio
 //!                       one file -> its accesses
 //! tables, json, lines   rows, records and lines of files, as long as `bounded` allows; numbers, times, keys: their fields
-//! inventory             an inventory or a listing -> stored objects, some of which the log may not contain
+//! inventory, listings   an inventory or a listing -> stored objects, some of which the log may not contain
 //! parquet               a Parquet file -> rows of text
 //! builder, names        accesses of all files -> a log
 //! duplicates, copies    requests that are logged twice; files that are there twice

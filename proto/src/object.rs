@@ -298,6 +298,7 @@ impl Version {
         self.is_original() || self.is_migrated || self.id.is_imported()
     }
 
+    /// Whether the version is still in a source bucket, whose retention and legal hold have not been read.
     pub fn has_unread_locks(&self) -> bool {
         matches!(self.body, Body::Original { has_unread_locks: true, .. })
     }

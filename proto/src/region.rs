@@ -155,7 +155,7 @@ pub enum RegionAnswer {
         /// An operator has paused deletions, so no other site may expire shared versions.
         has_paused_deletions: bool,
         /// The answering region refuses writes or cannot read some objects, so clients are no better off there.
-        is_unfit: bool,
+        is_degraded: bool,
     },
 }
 

@@ -56,7 +56,7 @@ impl Error {
         }))
     }
 
-    /// Completes an error that s3s returned.
+    /// An error whose code arrives as text, or is not in [`Code`].
     pub fn foreign(code: &str, status: StatusCode, message: Option<String>) -> Self {
         let message = message.filter(|message| !message.is_empty());
         match (Code::named(code), message) {
@@ -113,7 +113,7 @@ impl Error {
     }
 
     /// Whether the write epoch of the request is closed.
-    pub fn closes_epoch(&self) -> bool {
+    pub fn is_epoch_closed(&self) -> bool {
         self.is_rejection(Rejection::EpochClosed)
     }
 

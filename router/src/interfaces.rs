@@ -85,7 +85,7 @@ pub trait Regions: Send + Sync + Debug {
     fn idle_ms(&self) -> u64;
 
     /// Whether this region refuses writes or cannot read some objects, whatever the other regions report.
-    fn is_unfit(&self) -> bool;
+    fn is_degraded(&self) -> bool;
 }
 
 /// Reaches the webhooks of the cluster.

@@ -302,7 +302,7 @@ impl BackendSelector {
     }
 
     /// The disks whose copies repair re-creates elsewhere.
-    pub fn rebuilt(&self) -> BTreeSet<BackendId> {
+    pub fn disks_to_rebuild(&self) -> BTreeSet<BackendId> {
         let mut disks = self.down();
         disks.extend(self.failing.read().iter());
         disks

@@ -188,7 +188,7 @@ mod tests {
         let file = OutputFile::new(&link).expect("it can be written");
         let failed = file.write(|out| {
             out.write_all(b"half").map_err(|why| file.failed(why))?;
-            Err::<(), _>(Error::Found("stopped".to_owned()))
+            Err::<(), _>(Error::Problem("stopped".to_owned()))
         });
         assert!(failed.is_err());
         assert_eq!(text(&path), "old");

@@ -145,7 +145,7 @@ pub enum Error {
 
     /// The command found a problem, or was interrupted.
     #[error("{0}")]
-    Found(String),
+    Problem(String),
 }
 
 /// The exit codes of the command line.

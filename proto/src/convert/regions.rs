@@ -184,7 +184,7 @@ choice!(
         Begun { parts },
         Noted { cluster, receipt, is_repairing, buckets, taken },
         Listed { page, has_attributes, archived, undecryptable },
-        Lagging { receipts, buckets, idle_ms, site_sequence, has_paused_deletions, is_unfit },
+        Lagging { receipts, buckets, idle_ms, site_sequence, has_paused_deletions, is_degraded },
     },
     renamed {
         Greeting in Greeting {

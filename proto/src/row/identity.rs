@@ -66,7 +66,7 @@ pub struct ChangeRecord {
 }
 
 impl KeyLimits {
-    /// Whether these limits are at least as strict as the others.
+    /// Whether these limits end no later than the others, and have the same policy if the others have one.
     pub fn is_within(&self, outer: &Self) -> bool {
         let ends_in_time =
             outer.expires.is_none_or(|end| self.expires.is_some_and(|own| own <= end));

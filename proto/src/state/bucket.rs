@@ -204,7 +204,7 @@ pub(crate) fn change(
             rules.has_replication |= !new.rules.is_empty();
         }
         BucketChange::BlockWrites(until) => {
-            rows::switchover::note_replaced_block(context, Some(id));
+            rows::switchover::cancel_for_manual_block(context, Some(id));
             rules.switchover_until = *until;
         }
         BucketChange::AllowStaleReads(until) => rules.stale_reads_until = *until,

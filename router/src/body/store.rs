@@ -481,7 +481,7 @@ fn bounded(
 
 /// Forgets the write epoch if the shard reported it as closed. The next write opens another.
 pub fn forget_closed(ctx: &Context, error: &Error, written: &UncommittedBlob) {
-    if error.closes_epoch() {
+    if error.is_epoch_closed() {
         ctx.epochs.forget(&written.lease.key);
     }
 }

@@ -108,7 +108,7 @@ impl Service<Request<Incoming>> for ConnectionService {
         let answer = self.service.respond(request.map(Into::into));
         // A client with a single request may close its side at once, and hyper drops what is not ready then.
         match self.is_reused.swap(true, Ordering::Relaxed) {
-            true => in_step(answer).boxed().never_error(),
+            true => batched(answer).boxed().never_error(),
             false => answer.never_error(),
         }
     }
@@ -116,7 +116,7 @@ impl Service<Request<Incoming>> for ConnectionService {
 
 /// Batches the work of busy connections: all are read, then all are answered, then all are written. The same
 /// code runs many times in a row, and so a core answers a quarter more small requests.
-async fn in_step(answer: BoxFuture<'static, Reply>) -> Reply {
+async fn batched(answer: BoxFuture<'static, Reply>) -> Reply {
     tokio::task::yield_now().await;
     let reply = answer.await;
     tokio::task::yield_now().await;
@@ -129,8 +129,8 @@ struct ContinueStream<S> {
     owes_continue: Arc<AtomicBool>,
     /// The bytes of the `100 Continue` that remain to be written.
     left: &'static [u8],
-    /// Whether all earlier answers have been written. A client that sent its request before does not
-    /// wait, and the middle of an answer is no place for another one.
+    /// Whether all earlier answers have been written. Otherwise the client pipelines its requests
+    /// and does not wait, and a `100 Continue` would land in the middle of a response.
     is_flushed: bool,
 }
 

@@ -150,7 +150,7 @@ pub fn opened(
     encrypted_key: &[u8],
 ) -> Result<MasterKey, Error> {
     let bytes = cipher.decrypt_ring_key(number, encrypted_key).ok_or_else(|| {
-        Error::Found(format!("key {number} cannot be decrypted with {}", cipher.path().display()))
+        Error::Problem(format!("key {number} cannot be decrypted with {}", cipher.path().display()))
     })?;
     Ok(MasterKey::new(number, bytes))
 }

@@ -247,7 +247,7 @@ async fn status(target: &Target, name: Option<&str>, output: Output) -> Result<(
     )?;
     match adoptions.iter().all(|adoption| adoption.problems.is_empty()) {
         true => Ok(()),
-        false => Err(Error::Found("an adopted bucket has problems".to_owned())),
+        false => Err(Error::Problem("an adopted bucket has problems".to_owned())),
     }
 }
 

@@ -160,7 +160,7 @@ async fn check(client: Client, output: Output, name: &str) -> Result<(), Error> 
     })?;
     match broken {
         0 => Ok(()),
-        broken => Err(Error::Found(format!(
+        broken => Err(Error::Problem(format!(
             "backend {name} failed {broken} of {} operations",
             probes.len()
         ))),

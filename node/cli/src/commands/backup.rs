@@ -220,7 +220,7 @@ impl StreamCheck {
         if self.is_complete.join().unwrap_or(false) {
             return Ok(());
         }
-        Err(Error::Found(
+        Err(Error::Problem(
             "the backup is incomplete, because the node has stopped; run the command again"
                 .to_owned(),
         ))

@@ -70,9 +70,9 @@ pub async fn run(target: Target, output: Output) -> Result<(), Error> {
         )
     })?;
     match output {
-        Output::People if !problems.is_empty() => {
-            Err(Error::Found("the cluster has problems: see the lines below the table".to_owned()))
-        }
+        Output::People if !problems.is_empty() => Err(Error::Problem(
+            "the cluster has problems: see the lines below the table".to_owned(),
+        )),
         // Programs read `error` and `problems`, and take any other exit code for a failed call.
         Output::People | Output::Programs => Ok(()),
     }

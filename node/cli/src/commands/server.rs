@@ -67,7 +67,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     }
     // No death signal arrives if the parent exited before the signal was requested.
     if args.parent.is_some_and(|parent| parent != std::os::unix::process::parent_id()) {
-        return Err(Error::Found("the process that started this node has ended".to_owned()));
+        return Err(Error::Problem("the process that started this node has ended".to_owned()));
     }
     let hangups = reload::hangups()?;
     let Args { config, data_dir, overrides, .. } = args;
@@ -89,7 +89,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     }
     let data_dir = tokio::select! {
         locked = self_join::lock(&settings) => locked?,
-        () = signals.wait() => return Err(Error::Found("stopped by a signal before the node had joined".to_owned())),
+        () = signals.wait() => return Err(Error::Problem("stopped by a signal before the node had joined".to_owned())),
     };
     if source.config.is_none() {
         environment::claim_without_config(&data_dir)?;

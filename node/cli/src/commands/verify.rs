@@ -82,11 +82,11 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         0 if args.add_block_checksums && !summary.counts_block_checksums => {
             Err(Error::Unmet("this node cannot add block checksums: upgrade it first".to_owned()))
         }
-        0 if args.add_block_checksums && left > 0 => Err(Error::Found(format!(
+        0 if args.add_block_checksums && left > 0 => Err(Error::Problem(format!(
             "{left} blob(s) got no block checksums: restore archived objects, check the others with `vaultaire verify`, and run this again"
         ))),
         0 => Ok(()),
-        problems => Err(Error::Found(format!(
+        problems => Err(Error::Problem(format!(
             "{problems} finding(s): the metadata and the stored data do not match"
         ))),
     }

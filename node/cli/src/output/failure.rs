@@ -63,7 +63,7 @@ fn with_causes(error: &Error) -> String {
 fn code_of(error: &Error) -> &'static str {
     match error {
         Error::NoNode { .. } | Error::NodeStarts { .. } => "no_node",
-        Error::Found(_) => "problem_found",
+        Error::Problem(_) => "problem_found",
         Error::Config { .. }
         | Error::Setting { .. }
         | Error::DefaultCredentials { .. }

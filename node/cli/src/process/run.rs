@@ -119,7 +119,7 @@ pub async fn start(
     data_dir.hold_until_exit()?;
     tokio::select! {
         started = Node::start(data_dir, settings, vaultaire_console::start) => started,
-        () = signals.wait() => Err(Error::Found("stopped by a signal before the node was ready".to_owned())),
+        () = signals.wait() => Err(Error::Problem("stopped by a signal before the node was ready".to_owned())),
     }
 }
 
@@ -137,7 +137,7 @@ pub async fn run_until_stopped(node: Node, mut signals: Signals) -> Result<(), E
             tracing::info!("stopped");
             stopped
         }
-        () = signals.wait() => Err(Error::Found("stopped immediately by a second signal; no acknowledged write is lost".to_owned())),
+        () = signals.wait() => Err(Error::Problem("stopped immediately by a second signal; no acknowledged write is lost".to_owned())),
     }
 }
 

@@ -48,7 +48,7 @@ pub async fn claim(journal: &Arc<Journal>, table: &Table, node: NodeId) -> Resul
 }
 
 fn nothing(group: GroupId) -> Error {
-    Error::Found(format!(
+    Error::Problem(format!(
         "this node has received no data of group {group} yet, so it cannot be used for quorum \
          recovery: recover another node"
     ))

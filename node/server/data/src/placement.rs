@@ -153,7 +153,7 @@ impl Execution<'_> {
             }
         }
 
-        let doubt = doubt.map(|why| PrepareError::Other(Error::Found(why).into()));
+        let doubt = doubt.map(|why| PrepareError::Other(Error::Problem(why).into()));
         damage.or(doubt).map_or(Ok(()), Err)
     }
 }
@@ -195,7 +195,7 @@ pub async fn commit_operation(
         Response::Rejected(Rejection::Superseded | Rejection::Unknown) => Ok(false),
         Response::Rejected(Rejection::EpochClosed) => {
             leases.iter().for_each(|lease| context.epochs.forget(&lease.key));
-            Err(Error::Found("a write epoch was closed meanwhile".to_owned()))
+            Err(Error::Problem("a write epoch was closed meanwhile".to_owned()))
         }
         other => Err(unexpected(&format!("new copies in shard {shard}"), "set placement", other)),
     }

@@ -301,7 +301,7 @@ impl BackendConditions {
     fn of(context: &DataContext, rows: &[(BackendId, ShardBackend)]) -> Self {
         let DataContext { targets, registry, .. } = context;
         let mut conditions =
-            Self { out: targets.out(), failed: targets.rebuilt(), ..Self::default() };
+            Self { out: targets.out(), failed: targets.disks_to_rebuild(), ..Self::default() };
 
         for (id, row) in rows {
             conditions.states.insert(*id, (row.state, targets.is_reachable(registry, *id)));
@@ -323,9 +323,9 @@ fn for_at_most<T>(limit: Duration, items: Vec<T>) -> impl Iterator<Item = T> {
 /// Completes when a further disk goes down. A round over large blobs takes minutes, and the rebuild must not wait for
 /// it.
 async fn another_disk_is_down(context: &DataContext) {
-    let down = context.targets.rebuilt();
+    let down = context.targets.disks_to_rebuild();
 
-    while context.targets.rebuilt().is_subset(&down) {
+    while context.targets.disks_to_rebuild().is_subset(&down) {
         tokio::time::sleep(PAUSE).await;
     }
 }

@@ -373,7 +373,7 @@ impl Verifier {
     }
 
     async fn send(&self, event: Event) -> Result<(), Error> {
-        let gone = |_| Error::Found("the client of this check has disconnected".to_owned());
+        let gone = |_| Error::Problem("the client of this check has disconnected".to_owned());
         self.events.send(Ok(event)).await.map_err(gone)
     }
 

@@ -81,11 +81,13 @@ impl Promotions for ReadAccounts {
 
         let now = self.clock.now();
         let size_bytes = version.billed_bytes();
-        let sent = version.tiered.as_ref();
+        let last_move = version.tiered.as_ref();
 
         // The version's row shows that it is moving to the hot tier, so every node can see that.
-        if let Some(sent) = sent.filter(|sent| sent.tier == rules.book.hot_tier().name) {
-            let waited = Duration::from_millis(now.since_ms(sent.since));
+        if let Some(last_move) =
+            last_move.filter(|last_move| last_move.tier == rules.book.hot_tier().name)
+        {
+            let waited = Duration::from_millis(now.since_ms(last_move.since));
             let left = promotion::WAIT_MAX.checked_sub(waited)?;
             if size_bytes > DELAYED_BYTES_MAX {
                 return None;
@@ -97,18 +99,18 @@ impl Promotions for ReadAccounts {
             bucket: bucket.id,
             key: key.clone(),
             version: version.id,
-            transition: sent.map(|sent| sent.transition),
+            transition: last_move.map(|last_move| last_move.transition),
         };
         let now_s = self.log_clock.of(now).0 / 1000;
-        let entered = sent.map_or(version.modified, |sent| sent.since);
+        let entered = last_move.map_or(version.modified, |last_move| last_move.since);
         let entered = TierStep { at_s: self.log_clock.of(entered).0 / 1000, tier };
 
         let name = (subject, now_s / DAY_S);
         let Ok(account) = self.accounts.get_or_insert_with(&name, || {
             let threshold = rules.threshold(bucket, version, entered, now_s);
-            let held = blob.copies.iter().map(|copy| copy.backend).collect();
+            let backends = blob.copies.iter().map(|copy| copy.backend).collect();
             let queue = Arc::clone(&self.queue);
-            let account = Account::new(name.0.clone(), size_bytes, held, threshold, queue);
+            let account = Account::new(name.0.clone(), size_bytes, backends, threshold, queue);
             Ok::<_, Infallible>(Arc::new(account))
         });
         Some(account)

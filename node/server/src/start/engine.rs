@@ -372,7 +372,7 @@ fn load_identity(
         ensure_peer_address(identity, settings)?;
     }
     if identity.is_none() && settings.peer.is_some() && !data_dir.may_found() {
-        return Err(Error::Found(format!(
+        return Err(Error::Problem(format!(
             "{} belongs to no cluster yet: run `vaultaire cluster init` on one node, and `vaultaire cluster join` on every other. If this node was a member and has lost its identity.json, {RESTORE_OR_REJOIN}",
             data_dir.path().display()
         )));

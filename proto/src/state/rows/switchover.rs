@@ -1,4 +1,5 @@
-//! Rows of switchovers, and the changes of their phase.
+//! Rows of switchovers, and the changes of their phase. A switchover is a planned move of clients to another region,
+//! during which writes are blocked. A `bucket` of `None` stands for the whole site.
 
 use crate::id::BucketId;
 use crate::row::switchover::{Switchover, SwitchoverPhase};
@@ -27,17 +28,17 @@ pub(crate) fn cancel(context: &Context<'_>, row: &mut Switchover) {
     }
 }
 
-/// The caller sets or ends the write block of a bucket or site itself.
-pub(crate) fn note_replaced_block(context: &mut Context<'_>, bucket: Option<BucketId>) {
+/// Cancels a running switchover and ends its hold, because the caller sets or ends the write block itself.
+pub(crate) fn cancel_for_manual_block(context: &mut Context<'_>, bucket: Option<BucketId>) {
     if let Some(mut row) = find(context.tables, bucket) {
         cancel(context, &mut row);
         rows::put(context.tables, key::switchover(bucket), &row);
     }
 }
 
-/// The block of a completed switchover outlasts the site's membership, because its clients are elsewhere.
-pub(crate) fn note_left_sites(context: &mut Context<'_>) {
+/// Cancels a running switchover of the site. A completed one keeps its write block, because its clients are elsewhere.
+pub(crate) fn cancel_on_leaving_sites(context: &mut Context<'_>) {
     if find(context.tables, None).is_some_and(|row| row.is_running()) {
-        note_replaced_block(context, None);
+        cancel_for_manual_block(context, None);
     }
 }

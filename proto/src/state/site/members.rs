@@ -277,7 +277,7 @@ fn leave(context: &mut Context<'_>) {
         entry.delete();
         rows::site::put(context, entry);
     }
-    rows::switchover::note_left_sites(context);
+    rows::switchover::cancel_on_leaving_sites(context);
     rules::maintain_all(context);
     rows::site::delete_all(context);
 

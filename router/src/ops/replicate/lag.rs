@@ -64,7 +64,7 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
     }
 
     let idle_ms = ctx.settings.regions.as_ref().map_or(u64::MAX, |regions| regions.idle_ms());
-    let is_unfit = ctx.settings.regions.as_ref().is_some_and(|regions| regions.is_unfit());
+    let is_degraded = ctx.settings.regions.as_ref().is_some_and(|regions| regions.is_degraded());
     let site_sequence = sites::members(catalog).await?.membership.map_or(0, |own| own.sequence);
     let buckets = buckets.into_values().collect();
 
@@ -77,7 +77,7 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
         idle_ms,
         site_sequence,
         has_paused_deletions,
-        is_unfit,
+        is_degraded,
     })
 }
 

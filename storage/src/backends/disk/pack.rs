@@ -2,8 +2,8 @@
 //! and blocks. Each blob in a pack, called a member, keeps its own key, so packs are invisible to callers.
 //!
 //! A pack is a table of slots, followed by the header, bytes and label of each member. The number that ends
-//! a key determines its pack and slot, so there is no index to keep in memory or to rebuild after a crash.
-//! A blob that is not in its slot may have a file of its own.
+//! a key determines its pack and slot, so no index is kept in memory, and a crash needs no scan. Only a damaged
+//! table is rebuilt (`index`). A blob that is not in its slot may have a file of its own.
 
 mod file;
 mod index;

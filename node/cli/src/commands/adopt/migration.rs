@@ -149,7 +149,7 @@ async fn resolve(
         },
     )?;
     match keep.is_some() && left > 0 {
-        true => Err(Error::Found(
+        true => Err(Error::Problem(
             "some keys changed again or are in use; review them, and run the command again"
                 .to_owned(),
         )),

@@ -85,7 +85,7 @@ impl Recovered {
         if problems.is_empty() {
             return Ok(());
         }
-        Err(Error::Found(format!("keep the disk: {}", problems.join("; "))))
+        Err(Error::Problem(format!("keep the disk: {}", problems.join("; "))))
     }
 }
 

@@ -50,7 +50,7 @@ pub fn run(Args { pack, output: folder }: Args, output: Output) -> Result<(), Er
 
     match damaged {
         0 => Ok(()),
-        _ => Err(Error::Found(format!(
+        _ => Err(Error::Problem(format!(
             "{damaged} more blob(s) of {pack} are corrupt or truncated; other disks may have copies"
         ))),
     }

@@ -127,7 +127,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             line(&format!("failed: {key}: {why}"))?;
         }
     }
-    Err(Error::Found(format!(
+    Err(Error::Problem(format!(
         "{} object(s) were not exported; fix the causes, and run the command again",
         left_out.len()
     )))

@@ -23,7 +23,7 @@ pub async fn run(client: Client, output: Output) -> Result<(), Error> {
     let replicas = || groups.iter().flat_map(|group| &group.replicas);
     let differ: Vec<_> = replicas().filter(|replica| replica.differs).collect();
     if let Some(one) = differ.first() {
-        return Err(Error::Found(format!(
+        return Err(Error::Problem(format!(
             "the metadata of {} replica(s) differs from the majority, including one on node {}: {REJOIN}",
             differ.len(),
             bare(&one.node)

@@ -122,7 +122,7 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
     })?;
 
     if objects.transpose()?.is_some_and(|objects| !objects.is_complete()) {
-        return Err(Error::Found(
+        return Err(Error::Problem(
             "the cluster is restored, but some data is missing: follow the steps in the report"
                 .to_owned(),
         ));

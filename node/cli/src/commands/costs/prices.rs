@@ -56,7 +56,7 @@ fn list(output: Output) -> Result<(), Error> {
     let mut rows = Vec::new();
     let mut values = Vec::new();
     for (name, text) in books::ALL {
-        let book = Book::parse(text).map_err(|error| Error::Found(format!("{name}: {error}")))?;
+        let book = Book::parse(text).map_err(|error| Error::Problem(format!("{name}: {error}")))?;
         let (date, tiers) = (book.date.to_string(), book.tiers.len());
         values
             .push(json!({ "name": name, "provider": book.provider, "date": date, "tiers": tiers }));
@@ -105,7 +105,7 @@ fn by_path(text: &str) -> Result<BTreeMap<String, String>, Error> {
 
 /// The whole book, merged with the one that it is based on.
 fn merged(text: &str) -> Result<toml::Value, Error> {
-    let table = base::resolved(text).map_err(|error| Error::Found(error.to_string()))?;
+    let table = base::resolved(text).map_err(|error| Error::Problem(error.to_string()))?;
     Ok(toml::Value::Table(table))
 }
 
@@ -137,5 +137,5 @@ fn flatten(place: &str, value: &toml::Value, values: &mut BTreeMap<String, Strin
 }
 
 fn values(text: &str) -> Result<serde_json::Value, Error> {
-    serde_json::to_value(merged(text)?).map_err(|error| Error::Found(error.to_string()))
+    serde_json::to_value(merged(text)?).map_err(|error| Error::Problem(error.to_string()))
 }

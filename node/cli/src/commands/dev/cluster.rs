@@ -103,7 +103,7 @@ pub async fn run(
     }
     let mut members = members(path, args)?;
     let restarts = restarts()?;
-    let stopped = || Error::Found("stopped by a signal before the nodes were ready".to_owned());
+    let stopped = || Error::Problem("stopped by a signal before the nodes were ready".to_owned());
     tokio::select! {
         prepared = prepare(path, args, credentials, &members) => prepared?,
         () = signals.wait() => return Err(stopped()),
@@ -318,7 +318,7 @@ async fn wait_until_settled(node: &RunningNode) -> Result<(), Error> {
             return Ok(());
         }
         if Instant::now() >= deadline {
-            return Err(Error::Found(
+            return Err(Error::Problem(
                 "a node did not become a member in time; `vaultaire cluster members` shows which"
                     .to_owned(),
             ));
@@ -382,7 +382,7 @@ impl Member {
             .spawn();
         let mut child = spawned.map_err(|source| Error::file("start", &self.config, source))?;
         let failed = || {
-            Error::Found(format!(
+            Error::Problem(format!(
                 "node {} did not become ready; its log, {}, ends with: {}",
                 self.region.map_or_else(|| self.number.to_string(), str::to_owned),
                 self.log.display(),

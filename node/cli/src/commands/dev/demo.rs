@@ -287,7 +287,7 @@ async fn enable_tiering(client: &Client, bucket: &str, tiers: &[&str]) -> Result
 }
 
 fn failed(error: impl std::fmt::Display) -> Error {
-    Error::Found(error.to_string())
+    Error::Problem(error.to_string())
 }
 
 impl Workload {

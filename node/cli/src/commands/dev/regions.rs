@@ -73,7 +73,7 @@ pub async fn run(
     let restarts = restarts()?;
     let regions = tokio::select! {
         regions = start(path, args, credentials) => regions?,
-        () = signals.wait() => return Err(Error::Found("stopped by a signal before the regions were ready".to_owned())),
+        () = signals.wait() => return Err(Error::Problem("stopped by a signal before the regions were ready".to_owned())),
     };
     let ready = Ready {
         s3_url: regions.first().map_or("", |first| first.text("s3_url")),

@@ -138,7 +138,7 @@ impl Report {
                 return Ok(());
             }
         };
-        Err(Error::Found(failure.to_owned()))
+        Err(Error::Problem(failure.to_owned()))
     }
 
     fn text(&self, outcome: MigrationOutcome) -> String {

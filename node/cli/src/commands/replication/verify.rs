@@ -34,7 +34,7 @@ pub async fn run(
     ];
     let found = counts.into_iter().filter(|(count, _)| *count > 0);
     let found: Vec<String> = found.map(|(count, what)| format!("{count} {what} differ")).collect();
-    if found.is_empty() { Ok(()) } else { Err(Error::Found(found.join("; "))) }
+    if found.is_empty() { Ok(()) } else { Err(Error::Problem(found.join("; "))) }
 }
 
 /// Compares with one remote or with all.

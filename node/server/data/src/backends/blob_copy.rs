@@ -40,7 +40,7 @@ pub enum CopyError {
 
 pub async fn reserve_key(epochs: &Arc<Epochs>, shard: GroupId) -> Result<KeyLease, Error> {
     let lease = epochs.allocate(shard).await;
-    lease.map_err(|error| Error::Found(error.to_string()))
+    lease.map_err(|error| Error::Problem(error.to_string()))
 }
 
 impl CopySource<'_> {

@@ -137,7 +137,7 @@ async fn send(pieces: &Pieces, piece: Bytes) -> Result<(), Error> {
 }
 
 fn nobody_waits() -> Error {
-    Error::Found("the receiver of the backup has disconnected".to_owned())
+    Error::Problem("the receiver of the backup has disconnected".to_owned())
 }
 
 fn not_here(group: GroupId) -> Error {

@@ -156,6 +156,6 @@ impl BackupFile {
     }
 
     pub fn damaged(&self, why: impl std::fmt::Display) -> Error {
-        Error::Found(format!("{} is corrupt: {why}; use another backup", self.path.display()))
+        Error::Problem(format!("{} is corrupt: {why}; use another backup", self.path.display()))
     }
 }

@@ -64,7 +64,7 @@ impl EncryptedKeys {
     pub fn open(&self, passphrase: &Secret) -> Result<ClusterKeys, Error> {
         self.0.open(SUBJECT, passphrase).map_err(|unopened| match unopened {
             Unopened::Damaged => {
-                Error::Found("the backup's keys are corrupt; use another backup".to_owned())
+                Error::Problem("the backup's keys are corrupt; use another backup".to_owned())
             }
             Unopened::OtherPassphrase => {
                 Error::Usage("the backup was made with another passphrase".to_owned())

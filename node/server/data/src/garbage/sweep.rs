@@ -261,7 +261,7 @@ impl BackendSweep<'_> {
         let requested = blobs.iter().map(|(blob, _)| *blob).collect();
         let view = queries::sweep_view(catalog, shard, backend.id(), epoch_key, requested).await?;
         let Some(EpochState::Closed { .. }) = view.epoch.as_ref().map(|row| &row.state) else {
-            return Err(Error::Found("the epoch is not closed any more".to_owned()));
+            return Err(Error::Problem("the epoch is not closed any more".to_owned()));
         };
         let cluster = catalog.cluster().cluster;
         let orphans = blobs.iter().filter_map(|(blob, size_bytes)| {

@@ -126,7 +126,7 @@ impl PlannedPack {
         }
         match count - arrived.len() {
             0 => Ok(()),
-            left => Err(Error::Found(format!(
+            left => Err(Error::Problem(format!(
                 "{left} members of a pack cannot be read, or were changed meanwhile"
             ))
             .into()),

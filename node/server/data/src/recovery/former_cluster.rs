@@ -57,7 +57,7 @@ impl FormerCluster {
             let shard = table.group();
             let view = table.view();
             if state::cluster(&view).is_none() {
-                return Err(Error::Found(format!(
+                return Err(Error::Problem(format!(
                     "this node has received no data of group {shard} yet, so it cannot be used \
                      for quorum recovery: recover another node"
                 )));

@@ -238,7 +238,7 @@ impl Metadata {
 
     fn former(&self) -> Result<FormerCluster, Error> {
         let empty = || {
-            Error::Found(
+            Error::Problem(
                 "the backup has no metadata of the control group; use another backup".to_owned(),
             )
         };
@@ -380,7 +380,7 @@ async fn first_usable(
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    Err(first_error.unwrap_or_else(|| Error::Found("no backup was found".to_owned())))
+    Err(first_error.unwrap_or_else(|| Error::Problem("no backup was found".to_owned())))
 }
 
 /// Requires `--take-over` for all shared stores. The original cluster may still be running out of this machine's reach,

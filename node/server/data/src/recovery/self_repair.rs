@@ -154,7 +154,7 @@ impl Repair<'_> {
         let new = NewTables::create(self.data_dir, base, Some(&self.cipher)).await?;
         let outcome = new.replay(sources, Some(&self.cipher), Scope::All).await?;
         let points = history::of_tables(&new.tables)?;
-        let fail = |why: &str| Err(Error::Found(why.to_owned()));
+        let fail = |why: &str| Err(Error::Problem(why.to_owned()));
 
         let mut is_sole_voter = true;
         for table in &new.tables {
@@ -279,5 +279,5 @@ impl Repair<'_> {
 
 fn ensure_log_follows(journal: &Journal, points: &Points) -> Result<(), Error> {
     let applied = Vec::from_iter(points.iter().map(|point| point.index));
-    purged_after(journal, &applied).map_or(Ok(()), |problem| Err(Error::Found(problem)))
+    purged_after(journal, &applied).map_or(Ok(()), |problem| Err(Error::Problem(problem)))
 }

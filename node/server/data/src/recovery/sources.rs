@@ -93,7 +93,7 @@ impl Source {
 
 async fn open(named: &NamedBackend, cluster: ClusterId) -> Result<Source, Error> {
     let Some(identity) = existing::stored_identity(named, cluster).await? else {
-        return Err(Error::Found("it holds no data of this cluster".to_owned()));
+        return Err(Error::Problem("it holds no data of this cluster".to_owned()));
     };
     let claim = Claim {
         id: identity.backend(),

@@ -277,7 +277,7 @@ async fn replace(
         CopyCondition::Unreadable(why) | CopyCondition::Unknown(why) => {
             // The whole backend may be affected, such as a bucket that was emptied.
             context.targets.request_probe(copy.backend);
-            return Err(Error::Found(why));
+            return Err(Error::Problem(why));
         }
     };
     note_condition(&context.proposer, copy, true).await?;
@@ -340,7 +340,7 @@ async fn record_if_retained(
         CopyCondition::Unreadable(why) | CopyCondition::Unknown(why) => {
             // The whole backend may be affected, such as a bucket that was emptied.
             context.targets.request_probe(copy.backend);
-            return Err(Error::Found(why));
+            return Err(Error::Problem(why));
         }
     };
     tracing::warn!(?copy, why, "a copy of data that backups retain is corrupt or missing");

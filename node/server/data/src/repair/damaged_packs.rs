@@ -108,7 +108,7 @@ async fn damaged_members(
         let backends = (&*context.registry, unresponsive);
         match copy_checks::check(backends, cluster, member, &row, true).await {
             CopyStatus::NoAnswer { why } | CopyStatus::NotAsked { why } => {
-                return Err(Error::Found(why));
+                return Err(Error::Problem(why));
             }
             status if status.suggests_damage() => damaged.push(member),
             _ => {}

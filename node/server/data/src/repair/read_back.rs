@@ -28,9 +28,9 @@ pub async fn verify(
     for _ in 0..ATTEMPTS {
         match inspect_unthrottled(context, blob, new).await {
             CopyCondition::Good | CopyCondition::Archived => return Ok(()),
-            CopyCondition::Unknown(why) => return Err(Error::Found(why)),
+            CopyCondition::Unknown(why) => return Err(Error::Problem(why)),
             CopyCondition::Unreadable(why) if failing_disks::is_of_host(&why) => {
-                return Err(Error::Found(why));
+                return Err(Error::Problem(why));
             }
             CopyCondition::Damaged(why) | CopyCondition::Unreadable(why) => reason = why,
         }

@@ -41,12 +41,15 @@ pub struct Findings {
     pub problems: RepairCounts,
 }
 
+/// The next step for one retained blob.
 enum Verdict {
-    Keep,
+    NoAction,
     /// The blob lacks redundancy, but its tier offers no safer placement.
     Exposed,
     CopyTo(BackendId),
-    Short,
+    /// The blob needs another copy, but no disk can take it.
+    UnderReplicated,
+    /// No copy is left to read from.
     Lost,
 }
 
@@ -83,10 +86,10 @@ pub async fn assess(
             continue;
         }
         match retained.judge(&blob, &mut policies).await? {
-            Verdict::Keep => {}
+            Verdict::NoAction => {}
             Verdict::CopyTo(_) => found.tasks.push(*copy),
             Verdict::Exposed => found.problems.retained_exposed += 1,
-            Verdict::Short => found.problems.retained_short += 1,
+            Verdict::UnderReplicated => found.problems.retained_short += 1,
             Verdict::Lost => found.problems.retained_lost += 1,
         }
     }
@@ -111,7 +114,7 @@ impl<'step> RetainedRepair<'step> {
 
         let reader =
             RetainedReader::open(&repair.context.proposer, repair.shard, retention).await?;
-        Ok(Some(Self { repair, reader, down: repair.context.targets.rebuilt() }))
+        Ok(Some(Self { repair, reader, down: repair.context.targets.disks_to_rebuild() }))
     }
 
     fn intact<'blob>(&self, blob: &'blob RetainedBlob) -> Vec<&'blob RetainedCopy> {
@@ -135,7 +138,7 @@ impl<'step> RetainedRepair<'step> {
             return Ok(Verdict::Lost);
         }
         let Some(source) = intact.iter().find(|copy| copy.is_garbage()) else {
-            return Ok(Verdict::Keep);
+            return Ok(Verdict::NoAction);
         };
 
         // A disk that returns or fails causes another pass.
@@ -143,7 +146,7 @@ impl<'step> RetainedRepair<'step> {
         if copies.iter().any(|copy| {
             is_in_cloud(registry, *copy) || !targets.is_reachable(registry, copy.backend)
         }) {
-            return Ok(Verdict::Keep);
+            return Ok(Verdict::NoAction);
         }
 
         let placed = Blob {
@@ -157,7 +160,7 @@ impl<'step> RetainedRepair<'step> {
 
         let default = CopyPolicy::default();
         let verdict = self.plan(&placed, &down, default);
-        if matches!(verdict, Verdict::Keep) {
+        if matches!(verdict, Verdict::NoAction) {
             return Ok(verdict);
         }
 
@@ -170,30 +173,33 @@ impl<'step> RetainedRepair<'step> {
 
     fn plan(&self, blob: &Blob, down: &[Location], policy: CopyPolicy) -> Verdict {
         let DataContext { targets, registry, .. } = self.repair.context;
-        let blocked =
-            if blob.copies.len() < policy.count as usize { Verdict::Short } else { Verdict::Keep };
+        let without_target = if blob.copies.len() < policy.count as usize {
+            Verdict::UnderReplicated
+        } else {
+            Verdict::NoAction
+        };
 
         let target =
             match self.repair.plan(&self.with_failed_copy(blob, down, policy), policy, &mut []) {
                 Step::Change(change) => change.add.first().copied(),
                 Step::Keep | Step::Rebalance(_) => None,
-                Step::Wait(_) => return blocked,
+                Step::Wait(_) => return without_target,
             };
         let Some(target) = target else {
             // The planner also keeps a blob for whose failed copy no disk is left.
             if !down.is_empty() {
-                return blocked;
+                return without_target;
             }
 
             let is_exposed = targets.is_less_safe_than_new(&backends_of(&blob.copies), policy);
-            return if is_exposed { Verdict::Exposed } else { Verdict::Keep };
+            return if is_exposed { Verdict::Exposed } else { Verdict::NoAction };
         };
 
         let space = targets.condition(target).space;
         let is_filled = space
             .is_some_and(|space| space.free_bytes < space.total_bytes / 100 * FREE_PERCENT_MIN);
         let is_disk = registry.get(target).is_ok_and(|backend| backend.kind().is_of_node());
-        if is_disk && !is_filled { Verdict::CopyTo(target) } else { blocked }
+        if is_disk && !is_filled { Verdict::CopyTo(target) } else { without_target }
     }
 
     /// Adds failed copies to the blob for planning. The planner rebuilds only copies that a failed disk held, and the
@@ -263,7 +269,9 @@ impl<'step> RetainedRepair<'step> {
         };
         let has_succeeded =
             placement::commit_operation(context, shard, operation, &[lease]).await?;
-        has_succeeded.then_some(()).ok_or_else(|| Error::Found("its source has changed".to_owned()))
+        has_succeeded
+            .then_some(())
+            .ok_or_else(|| Error::Problem("its source has changed".to_owned()))
     }
 
     async fn write_copy(

@@ -292,5 +292,5 @@ pub fn cancellation() -> Error {
 }
 
 fn disconnection() -> Error {
-    Error::Found("the client of this check has disconnected".to_owned())
+    Error::Problem("the client of this check has disconnected".to_owned())
 }

@@ -44,7 +44,7 @@ use vaultaire_router::sites;
 use vaultaire_runtime::health::ClusterHealth;
 use vaultaire_storage::region::{Region, RegionError};
 
-use self::senders::{Backlogs, Report};
+use self::senders::{Backlogs, SenderStatus};
 use self::state::{Lagging, Observation, Sender, State};
 use crate::regions::{filling, foreign, rules, site_health};
 
@@ -201,12 +201,12 @@ impl Failback {
         let missing_data = site_health::missing_data(catalog, &self.lost_copies, &problems).await?;
 
         // Without a better region, the remaining objects are better served here than nowhere.
-        let has_alternative = senders.iter().any(|one| one.region.is_some() && !one.is_unfit);
+        let has_alternative = senders.iter().any(|one| one.region.is_some() && !one.is_degraded);
         Ok(Observation {
             senders,
             is_empty,
             is_health_pending: has_alternative && !is_health_complete,
-            is_unfit: obstacle.is_some() || missing_data.is_some(),
+            is_degraded: obstacle.is_some() || missing_data.is_some(),
             obstacle: obstacle.or(missing_data.filter(|_| has_alternative)),
             removal: None,
         })
@@ -232,16 +232,16 @@ impl Failback {
         let Ok(region) = self.clients.of(remote) else { return Ok(sender) };
 
         match senders::ask(self.proposer.catalog(), remote, &region, old_notes).await? {
-            Report::Unreachable => return Ok(sender),
-            Report::Unknown(why) => sender.unknown = Some(why),
-            Report::Known(Backlogs {
+            SenderStatus::Unreachable => return Ok(sender),
+            SenderStatus::Unknown(why) => sender.unknown = Some(why),
+            SenderStatus::Known(Backlogs {
                 buckets,
                 has_lost_data,
                 are_from_notes,
                 noted_at,
                 idle_ms,
                 site_sequence,
-                is_unfit,
+                is_degraded,
             }) => {
                 let catalog = self.proposer.catalog();
                 if site_sequence > 0
@@ -261,7 +261,7 @@ impl Failback {
                     ));
                 }
                 sender.idle_ms = idle_ms;
-                sender.is_unfit = is_unfit;
+                sender.is_degraded = is_degraded;
                 sender.has_lost_data = has_lost_data && !buckets.is_empty();
                 sender.is_from_notes = are_from_notes;
                 sender.region = (!buckets.is_empty()).then_some(region);
@@ -376,8 +376,8 @@ impl Regions for Failback {
         self.state.lock().reported_idle_ms(Instant::now())
     }
 
-    fn is_unfit(&self) -> bool {
-        self.state.lock().is_unfit()
+    fn is_degraded(&self) -> bool {
+        self.state.lock().is_degraded()
     }
 
     async fn catch_up(&self, bucket: &Bucket) {

@@ -80,7 +80,7 @@ pub async fn run(target: &Target, args: Args, output: Output) -> Result<(), Erro
     outcome?;
 
     if totals.unrecovered > 0 && !args.dry_run {
-        return Err(Error::Found(format!(
+        return Err(Error::Problem(format!(
             "{} object(s) were not recovered, and `vaultaire cluster reconcile --discard` would delete \
              their data; the list gives the reason for each",
             totals.unrecovered

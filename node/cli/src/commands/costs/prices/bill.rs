@@ -40,7 +40,7 @@ pub fn run(args: &Args, output: Output) -> Result<(), Error> {
     let bill = account.until(now_s);
     let nano_usd = |amount: ExactAmount| {
         let rounded = book.rounded(amount).and_then(|amount| i64::try_from(amount.0).ok());
-        rounded.ok_or_else(|| Error::Found("the total is too large to represent".to_owned()))
+        rounded.ok_or_else(|| Error::Problem("the total is too large to represent".to_owned()))
     };
     let charges = [
         ("requests", bill.requests),

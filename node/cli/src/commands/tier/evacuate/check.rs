@@ -92,7 +92,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             line(problem)?;
         }
     }
-    Err(Error::Found(format!("{} version(s) do not match the manifest", found.problems.len())))
+    Err(Error::Problem(format!("{} version(s) do not match the manifest", found.problems.len())))
 }
 
 fn open(path: &Path) -> Result<Lines, Error> {
@@ -102,7 +102,7 @@ fn open(path: &Path) -> Result<Lines, Error> {
 
 /// Compares the digest at the end of the manifest with the lines before it.
 fn check_record(path: &Path) -> Result<(ManifestHeader, Total), Error> {
-    let broken = |why: String| Error::Found(format!("{}: {why}", path.display()));
+    let broken = |why: String| Error::Problem(format!("{}: {why}", path.display()));
     let mut lines = open(path)?;
     let (mut digest, mut header, mut number, mut end) = (Context::new(&SHA256), None, 0_u64, None);
     let mut leaving = BTreeSet::new();

@@ -26,7 +26,8 @@ pub async fn check(source: &BackupSource, chain: &Chain, full: &StoredObject) ->
     let increments = changes::list(backend, &changes::prefix(source.cluster.cluster)).await?;
     for object in increments.iter().filter(|object| object.taken_at > full.taken_at) {
         let loaded = changes::load(backend, &object.key, Some(&source.cipher)).await?;
-        let increment = loaded.ok_or_else(|| Error::Found(format!("{} is corrupt", object.key)))?;
+        let increment =
+            loaded.ok_or_else(|| Error::Problem(format!("{} is corrupt", object.key)))?;
 
         for changes in increment.groups {
             let index = reached.entry(changes.group).or_default();
@@ -37,7 +38,7 @@ pub async fn check(source: &BackupSource, chain: &Chain, full: &StoredObject) ->
     }
 
     if reached.values().zip(chain.end()).any(|(index, end)| *index < end.index) {
-        return Err(Error::Found("an incremental backup is missing".to_owned()));
+        return Err(Error::Problem("an incremental backup is missing".to_owned()));
     }
     Ok(())
 }

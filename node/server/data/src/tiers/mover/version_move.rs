@@ -381,7 +381,7 @@ impl ObjectMove<'_> {
             }
             PrepareError::Damaged { copy, why } => {
                 self.context.targets.damaged.report(copy);
-                Error::Found(format!("its copy in that tier is damaged: {why}")).into()
+                Error::Problem(format!("its copy in that tier is damaged: {why}")).into()
             }
             PrepareError::Other(error) => error,
         })?;
@@ -406,7 +406,7 @@ impl ObjectMove<'_> {
         let tier_move = TierMove { transition: self.transition, finished, archive };
         let set = SetPlacement::written(PlacementChange::in_move(blobs, tier_move));
         if !placement::commit(self.context, self.shard, set, leases).await? {
-            return Err(Error::Found("it was changed meanwhile".to_owned()));
+            return Err(Error::Problem("it was changed meanwhile".to_owned()));
         }
 
         steps::reach(CrashPoint::CopyAdded);
@@ -447,7 +447,7 @@ fn not_allowed(bucket: Option<&Bucket>) -> String {
 }
 
 fn unreadable_error() -> Error {
-    Error::Found("no copy of it can be read at the moment".to_owned())
+    Error::Problem("no copy of it can be read at the moment".to_owned())
 }
 
 pub fn blobs_of(version: Version) -> Vec<Blob> {

@@ -1,5 +1,9 @@
 //! Asks the regions that replicate to this one (the senders) for their backlog, so that failback knows which writes are
-//! still missing here. If a sender cannot be asked, its stored progress reports (notes) are used.
+//! still missing here.
+//!
+//! Senders also send progress reports, which this region stores as `RecoveryPointNote`s. They stand in for the answer
+//! of a sender that runs an earlier release or refuses this region's key. A receipt is this region's acknowledgement
+//! of such a report. If a sender has a receipt that no stored report matches, this region has lost acknowledged data.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +30,7 @@ const CHANGE_PAUSE: Duration = Duration::from_millis(100);
 
 /// The result of asking one remote.
 #[derive(Debug)]
-pub enum Report {
+pub enum SenderStatus {
     /// The remote may be permanently gone, so failback does not wait for it.
     Unreachable,
     /// The remote is running, but its backlog is unknown for the given reason.
@@ -40,7 +44,7 @@ pub struct Backlogs {
     pub buckets: Vec<RemoteLag>,
     /// Whether this region has lost data that it had acknowledged, and the sender has not begun to send it again.
     pub has_lost_data: bool,
-    /// Whether the lags come from the sender's progress reports, because it could not be asked.
+    /// Whether the sender could not be asked, so that only its progress reports, if any, give the lags.
     pub are_from_notes: bool,
     /// The last time by which all its shards had sent a progress report. `None`: that is not needed or not known.
     pub noted_at: Option<TimeMs>,
@@ -48,17 +52,18 @@ pub struct Backlogs {
     pub idle_ms: u64,
     /// The number of its latest change of identities and settings. 0: it is not a site.
     pub site_sequence: u64,
-    pub is_unfit: bool,
+    /// Whether the sender refuses writes or cannot read some objects, so that clients are no better off there.
+    pub is_degraded: bool,
 }
 
-/// Asks one remote. `old_notes` are the progress reports from before the absence ended, which say nothing about the
-/// writes during it.
+/// Asks one remote. `old_notes` are the progress reports from before this region's restart or outage ended, which
+/// say nothing about the writes during it.
 pub async fn ask(
     catalog: &dyn Catalog,
     remote: &Remote,
     region: &Arc<dyn Region>,
     old_notes: &[RecoveryPointNote],
-) -> Result<Report, Error> {
+) -> Result<SenderStatus, Error> {
     let answer = region_clients::ask(&**region, RegionRequest::Lag).await;
     // The stored progress reports are read after the response, so they are at least as new as the receipts in it.
     let notes = queries::recovery_point_notes(catalog, Consistency::Linearizable).await?;
@@ -66,19 +71,24 @@ pub async fn ask(
 
     match answer {
         Ok(RegionAnswer::Lagging {
-            receipts, buckets, idle_ms, site_sequence, is_unfit, ..
+            receipts,
+            buckets,
+            idle_ms,
+            site_sequence,
+            is_degraded,
+            ..
         }) => {
             let has_lost_data = !receipts.iter().all(|one| note_of(&notes, one).is_some());
             let noted = receipts.iter().filter_map(|one| note_of(&notes, one));
             let noted_at = noted.map(|note| note.noted_at).min();
-            Ok(Report::Known(Backlogs {
+            Ok(SenderStatus::Known(Backlogs {
                 buckets,
                 has_lost_data,
                 are_from_notes: false,
                 noted_at,
                 idle_ms,
                 site_sequence,
-                is_unfit,
+                is_degraded,
             }))
         }
         Err(RegionError::OlderRelease) => {
@@ -86,9 +96,10 @@ pub async fn ask(
                 Ok(RegionAnswer::Greeting { cluster, sends_back: true, .. }) => {
                     from_notes(catalog, remote, cluster, (&notes, old_notes)).await
                 }
-                Ok(_) => {
-                    Ok(Report::Known(Backlogs { are_from_notes: true, ..Backlogs::default() }))
-                }
+                Ok(_) => Ok(SenderStatus::Known(Backlogs {
+                    are_from_notes: true,
+                    ..Backlogs::default()
+                })),
                 Err(_) => Ok(unreachable(remote, &status)),
             }
         }
@@ -96,19 +107,19 @@ pub async fn ask(
             // A remote can outlive the site membership, if a rule names it.
             let membership = sites::members(catalog).await?.membership;
             if membership.is_none_or(|own| own.access_key != remote.access_key) {
-                return Ok(Report::Unreachable);
+                return Ok(SenderStatus::Unreachable);
             }
-            Ok(Report::Unknown(format!("{} has removed this site", remote.name)))
+            Ok(SenderStatus::Unknown(format!("{} has removed this site", remote.name)))
         }
         Err(RegionError::Refused { code, .. }) if KEY_REFUSALS.contains(&code.as_str()) => {
             // Unless this region was restored, the other one may be the region that lost its keys.
             if !remote.is_restored && status.unreconciled_since.is_none() {
-                return Ok(Report::Unreachable);
+                return Ok(SenderStatus::Unreachable);
             }
 
             match notes.iter().find(|note| note.sender == remote.name) {
                 Some(note) => from_notes(catalog, remote, note.cluster, (&notes, old_notes)).await,
-                None => Ok(Report::Unknown(format!(
+                None => Ok(SenderStatus::Unknown(format!(
                     "this region was restored, and {0} refuses its access key: create new tokens in \
                      both regions, and repeat `vaultaire replication remote set` in each",
                     remote.name
@@ -139,12 +150,12 @@ pub async fn lacks_changes(
 
 /// The report for an unreachable remote. A restored region is assumed to lack its senders' writes since the backup,
 /// until an operator decides otherwise.
-fn unreachable(remote: &Remote, status: &ClusterStatus) -> Report {
+fn unreachable(remote: &Remote, status: &ClusterStatus) -> SenderStatus {
     if !remote.is_paused_by_restore(status) {
-        return Report::Unreachable;
+        return SenderStatus::Unreachable;
     }
 
-    Report::Unknown(format!(
+    SenderStatus::Unknown(format!(
         "this region was restored, and {0} cannot be reached to send the later writes: if that \
          region is gone, run `vaultaire replication remote resume {0}`",
         remote.name
@@ -157,11 +168,11 @@ async fn from_notes(
     remote: &Remote,
     sender: ClusterId,
     (notes, old_notes): (&[RecoveryPointNote], &[RecoveryPointNote]),
-) -> Result<Report, Error> {
+) -> Result<SenderStatus, Error> {
     let is_new = |note: &&RecoveryPointNote| note.cluster == sender && !old_notes.contains(note);
     let new: Vec<_> = notes.iter().filter(is_new).collect();
     if new.first().is_none_or(|note| new.len() < usize::from(note.shards)) {
-        return Ok(Report::Unknown(format!(
+        return Ok(SenderStatus::Unknown(format!(
             "{} has not yet reported its recovery points; `vaultaire replication status` in that \
              region shows why",
             remote.name
@@ -182,5 +193,5 @@ async fn from_notes(
             }));
         }
     }
-    Ok(Report::Known(Backlogs { buckets, are_from_notes: true, ..Backlogs::default() }))
+    Ok(SenderStatus::Known(Backlogs { buckets, are_from_notes: true, ..Backlogs::default() }))
 }

@@ -43,7 +43,7 @@ pub struct Observation {
     /// Another region could serve, and health may not show yet that objects here cannot be read.
     pub is_health_pending: bool,
     /// This region has an obstacle, or lacks objects.
-    pub is_unfit: bool,
+    pub is_degraded: bool,
     /// Why this region takes no clients, whatever the senders report.
     pub obstacle: Option<String>,
     /// The same, if another site has removed this one.
@@ -64,7 +64,7 @@ pub struct Sender {
     pub awaits_refill: bool,
     pub is_from_notes: bool,
     /// The sender has an obstacle, or lacks objects.
-    pub is_unfit: bool,
+    pub is_degraded: bool,
     /// The time since the sender's last client request.
     pub idle_ms: u64,
     pub lagging: Vec<Lagging>,
@@ -134,7 +134,7 @@ pub struct State {
     /// The last observed reason why another site has removed this one.
     removal: Option<String>,
     /// As of the last observation.
-    is_unfit: bool,
+    is_degraded: bool,
     /// When each sender last prolonged the current absence with a backlog.
     behind_at: BTreeMap<String, Instant>,
 }
@@ -218,8 +218,8 @@ impl State {
         self.old_notes.get_or_insert(notes).clone()
     }
 
-    pub fn is_unfit(&self) -> bool {
-        self.is_unfit
+    pub fn is_degraded(&self) -> bool {
+        self.is_degraded
     }
 
     pub fn is_recovering(&self, sender: &str) -> bool {
@@ -257,9 +257,9 @@ impl State {
             return;
         }
 
-        let Observation { senders, is_empty, is_health_pending, is_unfit, obstacle, removal } =
+        let Observation { senders, is_empty, is_health_pending, is_degraded, obstacle, removal } =
             observation;
-        self.is_unfit = is_unfit;
+        self.is_degraded = is_degraded;
         self.removal.clone_from(&removal);
         self.note_problems(&senders, now);
         let lost = senders.iter().filter(|sender| self.shows_loss(sender, is_empty));
