@@ -240,6 +240,34 @@ def test_a_cloud_that_was_emptied_while_the_node_was_stopped_is_a_problem(mounte
     eventually(lambda: node.problems("objects_unreadable"), bool, "the problem")
 
 
+def test_a_copy_in_a_bucket_without_its_identity_does_not_release_its_source(mounted_site):
+    """Such a bucket may be a substitute, from a store that has started without its volume."""
+    store, section = mounted_site.minio()
+    node = mounted_site.one_node(disks=1, sections=section)
+    node.put("released", 2 * MIB)
+    node.cli("tier", "move", f"s3://{BUCKET}/released", "--to", "cold", "--wait")
+    eventually(lambda: node.blob_files(2 * MIB), lambda files: not files, "the deletion of the first source")
+
+    body = node.put("kept", 2 * MIB)["kept"]
+    node.cli("cluster", "gc", "pause")
+    node.cli("tier", "move", f"s3://{BUCKET}/kept", "--to", "cold", "--wait")
+    identity = store.get_object(Bucket="cold", Key="identity.json")["Body"].read()
+    store.delete_object(Bucket="cold", Key="identity.json")
+    node.cli("cluster", "gc", "resume")
+
+    eventually(lambda: node.problems("backend_failed"), bool, "the problem of the bucket")
+    assert node.blob_files(2 * MIB)
+
+    # The volume returns without the blobs. No client reads them.
+    for one in store.list_objects_v2(Bucket="cold")["Contents"]:
+        store.delete_object(Bucket="cold", Key=one["Key"])
+    store.put_object(Bucket="cold", Key="identity.json", Body=identity)
+
+    eventually(lambda: node.problems("objects_unreadable"), bool, "the problem of the released object")
+    eventually(lambda: node.blob_files(2 * MIB), lambda files: not files, "the repair from the second source")
+    assert node.s3.get_object(Bucket=BUCKET, Key="kept")["Body"].read() == body
+
+
 def test_the_loss_of_one_of_two_disks_stays_a_problem(mounted_site):
     node = mounted_site.one_node(disks=2)
     node.fill("photo")

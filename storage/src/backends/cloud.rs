@@ -43,6 +43,8 @@ use futures::future::BoxFuture;
 use object_store::list::PaginatedListOptions;
 use object_store::path::Path;
 use object_store::{Attribute, AttributeValue, CopyOptions, GetOptions, GetRange, ObjectStoreExt};
+use parking_lot::Mutex;
+use tokio::time::Instant;
 use vaultaire_proto::{BackendId, BackendKey, NodeId, TimeMs};
 
 use crate::backend::{
@@ -107,8 +109,8 @@ pub struct Cloud {
     keeps_versions: bool,
     store_names: bool,
     identity: Identity,
-    /// Whether the identity was verified since the backend was opened.
-    is_verified: AtomicBool,
+    /// When the identity was last verified. `None`: never, or a later response has contradicted it.
+    verified_at: Mutex<Option<Instant>>,
     /// Whether the endpoint has failed the last write.
     has_failed_write: AtomicBool,
     clients: Clients,
@@ -214,7 +216,7 @@ impl Cloud {
             keeps_versions: settings.keeps_versions,
             store_names: settings.store_names,
             identity,
-            is_verified: AtomicBool::new(false),
+            verified_at: Mutex::default(),
             has_failed_write: AtomicBool::new(false),
             clients,
             budget,

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use object_store::list::PaginatedListOptions;
 use object_store::{GetOptions, PutMode, UpdateVersion};
 use tokio::time::error::Elapsed;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tracing::{error, warn};
 use vaultaire_proto::BackendKey;
 
@@ -32,6 +32,10 @@ const SETTLES_WITHIN: Duration = Duration::from_secs(10);
 
 /// How long a start waits for a store that was in use before.
 const START_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// A store can restart without its volume and offer an empty bucket of the same name. Writes notice that within this
+/// time, for one request.
+const TRUSTED_FOR: Duration = Duration::from_secs(60);
 
 static KEY: LazyLock<BackendKey> =
     LazyLock::new(|| BackendKey::parse(NAME).expect("the name is a valid key"));
@@ -114,7 +118,7 @@ pub async fn stored(cloud: &Cloud) -> Result<Option<Identity>, Error> {
     }
 }
 
-/// Verifies that the prefix is this backend. A success counts until a response contradicts it.
+/// Verifies that the prefix is this backend.
 pub async fn verify(cloud: &Cloud) -> Result<(), Error> {
     verify_within(cloud, Duration::MAX).await
 }
@@ -123,8 +127,8 @@ pub async fn verify(cloud: &Cloud) -> Result<(), Error> {
 async fn verify_within(cloud: &Cloud, read_max: Duration) -> Result<(), Error> {
     let outcome = read_and_verify(cloud, read_max).await;
     match outcome.as_ref().map_err(Error::class) {
-        Ok(()) => cloud.is_verified.store(true, Ordering::Relaxed),
-        Err(Class::Operator | Class::Corrupt) => cloud.is_verified.store(false, Ordering::Relaxed),
+        Ok(()) => *cloud.verified_at.lock() = Some(Instant::now()),
+        Err(Class::Operator | Class::Corrupt) => *cloud.verified_at.lock() = None,
         Err(_) => {}
     }
     outcome
@@ -199,12 +203,10 @@ async fn replace(cloud: &Cloud, replaced: UpdateVersion) -> Result<(), Error> {
     Ok(())
 }
 
-/// Verifies the identity, unless that was done since the backend was opened.
+/// Verifies the identity before a write, unless that was done recently.
 pub async fn ensure_verified(cloud: &Cloud) -> Result<(), Error> {
-    match cloud.is_verified.load(Ordering::Relaxed) {
-        true => Ok(()),
-        false => verify(cloud).await,
-    }
+    let is_recent = cloud.verified_at.lock().is_some_and(|at| at.elapsed() < TRUSTED_FOR);
+    if is_recent { Ok(()) } else { verify(cloud).await }
 }
 
 /// Whether a key is that of the identity, not of a blob.

@@ -19,6 +19,7 @@ use vaultaire_proto::{BackendId, Catalog, Consistency, NodeId};
 use vaultaire_router::place::{Accepts, Candidate, Disk, NodeLocation};
 use vaultaire_router::targets::BackendSelector;
 use vaultaire_storage::backend::{Backend, BackendKind};
+use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::registry::Registry;
 
 use crate::backends::missing::MissingBackends;
@@ -227,6 +228,11 @@ impl BackendSync {
             self.trials.note_answer(&*backend, matches!(answer, Ok(Ok(_))));
             match answer {
                 Ok(Ok(space)) => {
+                    // The blobs that went to the cloud just before may have gone to another bucket.
+                    if self.trials.take_missing_identity(id) {
+                        self.targets.damaged.request_scrub(id);
+                    }
+
                     let trial = self.trials.try_write(&*backend, self.targets.is_doubtful(id));
                     match trial.await {
                         WriteTrial::None => {}
@@ -246,7 +252,13 @@ impl BackendSync {
                         self.targets.clear(id);
                     }
                 }
-                Ok(Err(error)) => self.targets.suspect(id, &error.to_string()),
+                Ok(Err(error)) => {
+                    let is_missing = matches!(error, StorageError::IdentityMissing { .. });
+                    if is_missing && !backend.kind().is_of_node() {
+                        self.trials.note_missing_identity(id);
+                    }
+                    self.targets.suspect(id, &error.to_string());
+                }
                 Err(_) => self.targets.suspect(
                     id,
                     "it does not answer: check its disk, its node and the network between them",

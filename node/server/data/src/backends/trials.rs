@@ -25,6 +25,7 @@ struct Record {
     failed_writes: u32,
     rounds: u32,
     is_of_other_node: bool,
+    has_lacked_identity: bool,
 }
 
 /// The result of a test write.
@@ -50,6 +51,15 @@ impl Trials {
         let record = records.entry(backend.id()).or_default();
         record.silent = if answered { 0 } else { record.silent.saturating_add(1) };
         record.is_of_other_node = backend.is_relayed() && backend.kind().is_of_node();
+    }
+
+    pub fn note_missing_identity(&self, id: BackendId) {
+        self.0.lock().entry(id).or_default().has_lacked_identity = true;
+    }
+
+    /// Whether a probe has found the backend without its identity, since the last call.
+    pub fn take_missing_identity(&self, id: BackendId) -> bool {
+        std::mem::take(&mut self.0.lock().entry(id).or_default().has_lacked_identity)
     }
 
     /// The disks of other nodes that have not answered for a while.

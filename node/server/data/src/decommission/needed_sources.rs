@@ -54,7 +54,7 @@ impl NeededSources {
                 continue;
             }
 
-            let copies = CopyChecker::new(catalog, &ctx.registry, &ctx.targets.damaged, None);
+            let copies = CopyChecker::new(catalog, &ctx.registry, &ctx.targets, None);
             let mut after = first_location(backend);
 
             loop {

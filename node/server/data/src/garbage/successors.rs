@@ -69,7 +69,7 @@ impl<'page> SuccessorCheck<'page> {
     ) -> Self {
         let catalog = context.proposer.catalog();
         let reads = reads.map(Arc::as_ref);
-        let copies = CopyChecker::new(catalog, &context.registry, &context.targets.damaged, reads);
+        let copies = CopyChecker::new(catalog, &context.registry, &context.targets, reads);
 
         Self { context, shard, copies, checked: BTreeMap::new() }
     }

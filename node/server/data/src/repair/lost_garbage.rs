@@ -96,7 +96,7 @@ impl Pass {
     ) -> Result<bool, Error> {
         let catalog = context.proposer.catalog();
         let checker =
-            CopyChecker::new(catalog, &context.registry, &context.targets.damaged, Some(throttle));
+            CopyChecker::new(catalog, &context.registry, &context.targets, Some(throttle));
 
         let mut visited = 0;
         let mut has_checked = false;

@@ -11,7 +11,7 @@ mod samples;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +45,8 @@ pub struct Scrubber {
     every: Duration,
     file: PassFile,
     samples: Samples,
+    /// The backends whose pass was requested on this node, which completes it even if it is not the leader.
+    requested: BTreeSet<BackendId>,
     throttles: BTreeMap<BackendId, Arc<Throttle>>,
     failures: WorkerFailures,
 }
@@ -55,6 +57,7 @@ impl Scrubber {
             every,
             file: PassFile::open(data_dir),
             samples: Samples::new(RECHECK_BYTES_PER_SECOND),
+            requested: BTreeSet::new(),
             throttles: BTreeMap::new(),
             failures: WorkerFailures::default(),
         }
@@ -70,6 +73,7 @@ impl Scrubber {
         }
         for backend in context.targets.damaged.take_scrub_requests() {
             self.file.restart(backend, now);
+            self.requested.insert(backend);
         }
         self.check_samples(context).await;
         self.report_rechecks(context);
@@ -83,10 +87,12 @@ impl Scrubber {
                     && !context.targets.is_failing(backend.id())
                     && context.targets.is_reachable(&context.registry, backend.id())
             }
-            false => leads_control,
+            false => leads_control || self.requested.contains(&backend.id()),
         };
+        let ours = Vec::from_iter(context.registry.all().into_iter().filter(is_ours));
+
         let mut due = Vec::new();
-        for backend in context.registry.all().into_iter().filter(is_ours) {
+        for backend in ours {
             if self.every.is_zero() && !self.file.is_rechecking(backend.id()) {
                 continue;
             }
@@ -239,6 +245,7 @@ impl Scrubber {
         }
         context.metrics.scrub_progress(backend.name(), pass.percent(shards), pass.ended_ms);
         if pass.ended_ms.is_some() {
+            self.requested.remove(&backend.id());
             let Pass { copies, bytes, damaged, .. } = pass;
             tracing::info!(
                 backend = backend.name(),

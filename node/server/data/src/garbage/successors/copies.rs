@@ -5,28 +5,35 @@
 //! that is reported as corrupt never counts (`repair/suspects.rs`).
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
+use tokio::sync::Mutex as AsyncMutex;
+use tokio::time::timeout;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::move_source::{MoveSource, Successor};
-use vaultaire_proto::{Catalog, Consistency};
-use vaultaire_router::damage::DamagedCopies;
+use vaultaire_proto::{BackendId, Catalog, Consistency};
+use vaultaire_router::targets::BackendSelector;
+use vaultaire_storage::backend::Backend;
 use vaultaire_storage::registry::Registry;
 
 use crate::backends::blob_check::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
 use crate::backends::condition::{CopyCondition, is_on_disk, judge};
 
 const CHECKS_IN_FLIGHT: usize = 8;
+const IDENTIFY_MAX: Duration = Duration::from_secs(10);
 
 pub struct CopyChecker<'node> {
     catalog: &'node dyn Catalog,
     registry: &'node Registry,
-    damaged: &'node DamagedCopies,
+    targets: &'node BackendSelector,
     reads: Option<&'node Throttle>,
     unresponsive: UnresponsiveBackends,
+    /// Whether each cloud has shown its identity to this checker.
+    identified: AsyncMutex<BTreeMap<BackendId, bool>>,
     /// The end of the last member that was found in each pack in a cloud. One request serves the
     /// members before it too.
     present_bytes: Mutex<BTreeMap<Location, u64>>,
@@ -36,11 +43,19 @@ impl<'node> CopyChecker<'node> {
     pub fn new(
         catalog: &'node dyn Catalog,
         registry: &'node Registry,
-        damaged: &'node DamagedCopies,
+        targets: &'node BackendSelector,
         reads: Option<&'node Throttle>,
     ) -> Self {
         let unresponsive = UnresponsiveBackends::default();
-        Self { catalog, registry, damaged, reads, unresponsive, present_bytes: Mutex::default() }
+        Self {
+            catalog,
+            registry,
+            targets,
+            reads,
+            unresponsive,
+            identified: AsyncMutex::default(),
+            present_bytes: Mutex::default(),
+        }
     }
 
     /// The sources whose blobs have no copy that is known to be intact.
@@ -61,7 +76,7 @@ impl<'node> CopyChecker<'node> {
         for copy in blob.copies.iter().copied() {
             if self.is_suspected(copy, source) {
                 // Repair keeps its queue in memory, and this node may have restarted.
-                self.damaged.request_repair(copy);
+                self.targets.damaged.request_repair(copy);
                 continue;
             }
 
@@ -72,7 +87,7 @@ impl<'node> CopyChecker<'node> {
                 | CopyStatus::WrongSize { .. }
                 | CopyStatus::WrongChecksum { .. }
                 | CopyStatus::Unreadable { .. } => {
-                    self.damaged.request_repair(copy);
+                    self.targets.damaged.request_repair(copy);
                 }
             }
         }
@@ -82,7 +97,8 @@ impl<'node> CopyChecker<'node> {
     fn is_suspected(&self, copy: Location, source: &MoveSource) -> bool {
         // A copy on a disk is read whole, so an earlier report of corruption is irrelevant.
         let is_read = is_on_disk(self.registry, copy);
-        source.corrupt_copies.contains(&copy) || !is_read && self.damaged.is_unrecorded(copy)
+        source.corrupt_copies.contains(&copy)
+            || !is_read && self.targets.damaged.is_unrecorded(copy)
     }
 
     async fn status(&self, copy: Location, source: &MoveSource) -> CopyStatus {
@@ -103,6 +119,12 @@ impl<'node> CopyChecker<'node> {
             return self.check(copy, source, true).await;
         }
 
+        if !self.is_identified(&*backend).await {
+            return CopyStatus::NotAsked {
+                why: "its backend has not shown its identity".to_owned(),
+            };
+        }
+
         let Some((pack, extent)) = copy.in_pack() else {
             return self.check(copy, source, false).await;
         };
@@ -118,6 +140,21 @@ impl<'node> CopyChecker<'node> {
             *present = end.max(*present);
         }
         status
+    }
+
+    /// A store that runs without its volume has the new copies only until the volume returns.
+    async fn is_identified(&self, cloud: &dyn Backend) -> bool {
+        let mut identified = self.identified.lock().await;
+        if let Some(known) = identified.get(&cloud.id()) {
+            return *known;
+        }
+
+        let is_identified = matches!(timeout(IDENTIFY_MAX, cloud.identify()).await, Ok(Ok(())));
+        if !is_identified {
+            self.targets.request_probe(cloud.id());
+        }
+        identified.insert(cloud.id(), is_identified);
+        is_identified
     }
 
     /// After a restore from a backup, the metadata can name a source that was deleted long ago.

@@ -64,7 +64,7 @@ impl Moved {
         let found = queries::successors(catalog, Consistency::Stale, shard, vec![self.source]);
         let (_, successors) = found.await.unwrap();
 
-        let copies = CopyChecker::new(catalog, &context.registry, &context.targets.damaged, None);
+        let copies = CopyChecker::new(catalog, &context.registry, &context.targets, None);
         !copies.needed_sources(&successors).await.is_empty()
     }
 
