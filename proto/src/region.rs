@@ -177,6 +177,20 @@ pub struct RemoteLag {
     /// The age of the newest version that has failed, or that a disabled rule has skipped. A refill whose
     /// versions have failed is incomplete at any later time, so its age is 0.
     pub failed_ms: Option<u64>,
+    /// Recent versions are being offered again, because a third site was removed or has lost data.
+    pub is_resynchronizing: bool,
+    /// What the answering site has of the other sites. It sends none of that as backlog.
+    pub received: Vec<ReceivedWrites>,
+}
+
+/// A site's recovery point for the writes of a third site.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReceivedWrites {
+    pub site: String,
+    /// By the clock of that third site.
+    pub until: TimeMs,
+    /// When its last progress report arrived, by the clock of the answering site.
+    pub noted_at: TimeMs,
 }
 
 /// A bucket of the region that is asked.

@@ -12,8 +12,8 @@ use crate::object::lock_history::LockHistory;
 use crate::object::replication::ReplicationState;
 use crate::object::replication_status::MirrorState;
 use crate::region::{
-    ProgressReport, RegionAnswer, RegionCall, RegionRequest, RemoteBucket, RemoteLag,
-    RemoteRecoveryPoint, RemoteRemoval, Replica, ShardReceipt, TierPrice, Verdict,
+    ProgressReport, ReceivedWrites, RegionAnswer, RegionCall, RegionRequest, RemoteBucket,
+    RemoteLag, RemoteRecoveryPoint, RemoteRemoval, Replica, ShardReceipt, TierPrice, Verdict,
 };
 use crate::row::link::{
     Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerGuard, Pass, Presence, Taken, Unsent,
@@ -195,7 +195,13 @@ choice!(
 );
 wrapped!(RegionAnswer in wire::RegionAnswer, answer);
 record!(ShardReceipt, "receipt of a shard", { shard, receipt });
-record!(RemoteLag, "lag of a bucket", { bucket, lag_ms, is_refilling, problem, failed_ms });
+record!(RemoteLag, "lag of a bucket", { bucket, lag_ms, is_refilling, problem, failed_ms, is_resynchronizing, received });
+record!(
+    ReceivedWrites,
+    "writes of a third site",
+    { site },
+    renamed { until: until_ms, noted_at: noted_at_ms }
+);
 record!(RemoteBucket, "bucket of a region", { name, owner, site_epoch, acts_as_owner });
 record!(Replica, "replica", { key, entry, number, storage_class, is_new, source, key_id, revival, has_lock_history, erased_in });
 record!(RemoteRemoval, "removal in a region", { key, row, null, removal, bucket, mirrored });

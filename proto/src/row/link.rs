@@ -142,6 +142,10 @@ impl Link {
         self.is_copying() && self.pass.as_ref().is_some_and(|pass| pass.is_refill)
     }
 
+    pub fn is_resynchronizing(&self) -> bool {
+        self.is_copying() && self.pass.as_ref().is_some_and(|pass| pass.omits_old)
+    }
+
     /// Whether the destination has lost versions, and refuses to take some of them again.
     pub fn has_failed_refill(&self) -> bool {
         let is_of_refill = |pass: &Pass| pass.is_refill && self.failed.first < pass.awaited;

@@ -2,11 +2,12 @@
 
 import json
 import shutil
+import time
 from pathlib import Path
 
 from case import equal, eventually, keys, put, refused
 from cluster import ACCESS_KEY, BUCKET
-from failback import becomes_ready, home
+from failback import becomes_ready, home, stays_unready
 from harness import check
 from sites import READ, address, back_up, join, joined, new_site, notes, outcome, policy, reader, settled, token_of
 
@@ -294,6 +295,32 @@ def migrated_name(case):
     eu.cli(*migrate, "--cut-over")
     eventually(lambda: all("was migrated at one site" in notes(site) for site in sites), "the exclusion")
     equal(eu.s3.get_object(Bucket="app", Key="state")["Body"].read(), b"migrated", "the object at eu")
+
+
+def writes_of_a_lost_third_site(case):
+    """A returning site takes no clients while another has writes of an unreachable site that it lacks itself."""
+    eu, us, ap = sites = joined(case, "eu", "us", "ap", shards=1)
+    # Without mirroring, no comparison ends the wait.
+    eu.cli("site", "bucket", BUCKET, "--expiration", "off")
+    put(eu, "early", b"x")
+    settled(*sites)
+    eu.kill()
+
+    def recovery_point_ms():
+        rows = us.cli("replication", "status")["received"]
+        return next(row["complete_until_ms"] for row in rows if row["from"] == "ap") or 0
+
+    put(ap, "late", b"x")
+    missed_ms = time.time() * 1000 + 11_000
+    eventually(lambda: recovery_point_ms() > missed_ms, "the recovery point of ap in us")
+    ap.kill()
+    eu.start()
+    stays_unready(eu, "has received from ap")
+    becomes_ready(us)
+
+    us.cli("site", "remove", "ap", "--force")
+    becomes_ready(eu)
+    equal(keys(eu), ["early", "late"], "the objects when eu is ready")
 
 
 def no_better_site(case):

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 
 use futures::future::try_join_all;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::region::{RegionAnswer, RemoteLag, ShardReceipt};
+use vaultaire_proto::region::{ReceivedWrites, RegionAnswer, RemoteLag, ShardReceipt};
 use vaultaire_proto::row::link::{Link, LinkProgress, Links};
-use vaultaire_proto::row::replication::Remote;
-use vaultaire_proto::{Consistency, TimeMs, shard_commands};
+use vaultaire_proto::row::replication::{RecoveryPointNote, Remote, recovery_points};
+use vaultaire_proto::site::entry::SiteEntry;
+use vaultaire_proto::site::membership::SiteView;
+use vaultaire_proto::{BucketId, Consistency, TimeMs, shard_commands};
 
 use super::notes::Sender;
 use crate::call::Context;
@@ -24,6 +26,10 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
     let remotes = leading_to(caller, all_remotes, &of_shards);
 
     let status = queries::cluster_status(catalog, Consistency::Stale).await?;
+
+    let sites = sites::members(catalog).await?;
+    let notes = queries::recovery_point_notes(catalog, Consistency::Stale).await?;
+    let received = received_from_third_sites(caller, &sites, &notes);
 
     let mut receipts = Vec::new();
     let mut buckets = BTreeMap::new();
@@ -51,11 +57,14 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
                     is_refilling: false,
                     problem: String::new(),
                     failed_ms: None,
+                    is_resynchronizing: false,
+                    received: received.get(&link.bucket).cloned().unwrap_or_default(),
                 });
 
                 sum.lag_ms = sum.lag_ms.max(progress.lag_ms(now));
                 sum.failed_ms = sum.failed_ms.into_iter().chain(failed_ms(progress, now)).min();
                 sum.is_refilling |= link.is_refilling();
+                sum.is_resynchronizing |= link.is_resynchronizing();
                 if sum.problem.is_empty() {
                     problem(remote, link).clone_into(&mut sum.problem);
                 }
@@ -65,7 +74,7 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
 
     let idle_ms = ctx.settings.regions.as_ref().map_or(u64::MAX, |regions| regions.idle_ms());
     let is_degraded = ctx.settings.regions.as_ref().is_some_and(|regions| regions.is_degraded());
-    let site_sequence = sites::members(catalog).await?.membership.map_or(0, |own| own.sequence);
+    let site_sequence = sites.membership.map_or(0, |own| own.sequence);
     let buckets = buckets.into_values().collect();
 
     // The caller may have just received a rule that was set after the pause.
@@ -79,6 +88,29 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
         has_paused_deletions,
         is_degraded,
     })
+}
+
+/// By bucket. A caller that is not a site learns nothing about the sites.
+fn received_from_third_sites(
+    caller: Sender<'_>,
+    sites: &SiteView,
+    notes: &[RecoveryPointNote],
+) -> BTreeMap<BucketId, Vec<ReceivedWrites>> {
+    let is_site =
+        |name: &str| sites.entries.iter().filter_map(SiteEntry::member).any(|one| one.name == name);
+
+    let mut received = BTreeMap::<_, Vec<_>>::new();
+    for (site, recovery_point) in recovery_points(notes) {
+        let noted_at =
+            notes.iter().filter(|note| note.sender == site).map(|note| note.noted_at).max();
+        let Some((until, noted_at)) = recovery_point.until.zip(noted_at) else { continue };
+
+        if site != caller.name && is_site(site) && is_site(caller.name) {
+            let writes = ReceivedWrites { site: site.to_owned(), until, noted_at };
+            received.entry(recovery_point.bucket).or_default().push(writes);
+        }
+    }
+    received
 }
 
 /// One shard's part of [`RemoteLag::failed_ms`].

@@ -16,6 +16,7 @@ mod checks;
 mod refills;
 mod senders;
 mod state;
+mod third_sites;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -193,7 +194,8 @@ impl Failback {
         let notes = queries::recovery_point_notes(catalog, STALE).await?;
         let old_notes = self.state.lock().old_notes(notes);
         let asked = remotes.iter().map(|remote| self.sender(remote, &old_notes));
-        let senders = try_join_all(asked).await?;
+        let mut senders = try_join_all(asked).await?;
+        third_sites::note_missed_writes(&self.proposer, &sites, &mut senders).await?;
         let is_empty = queries::buckets(catalog, STALE, None, String::new(), 1).await?.is_empty();
 
         let is_health_complete = self.health.is_complete();
@@ -273,7 +275,12 @@ impl Failback {
                 let absent_ms = self.absent_ms(remote, old_notes);
 
                 for mut lag in buckets {
+                    let received =
+                        lag.received.drain(..).map(|writes| (lag.bucket.clone(), writes));
+                    sender.received.extend(received);
+
                     let is_behind = has_lost_data
+                        || lag.is_resynchronizing
                         || lag.is_refilling
                         || lag.lag_ms >= BEHIND_MAX_MS
                         || is_silent && lag.lag_ms > 0;

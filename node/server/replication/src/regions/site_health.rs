@@ -144,6 +144,12 @@ pub async fn missing_data(
         return Ok(Some(why));
     }
 
+    // The backup may name copies that were moved and deleted afterwards.
+    let is_restored = queries::cluster_status(catalog, STALE).await?.unreconciled_since.is_some();
+    if let Some(why) = find(Code::CopiesInRepair).filter(|_| is_restored) {
+        return Ok(Some(why));
+    }
+
     let unreadable = find(Code::ObjectsUnreadable);
     let rows = queries::backends(catalog, STALE).await?;
     for row in rows.iter().filter(|row| row.state == BackendState::Lost) {

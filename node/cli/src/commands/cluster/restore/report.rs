@@ -171,10 +171,6 @@ fn next_steps(
         restored.other_nodes > 0,
         "Other nodes must join again, each with a new `data_dir`; their disks keep their data.",
     );
-    add_if(
-        restored.has_remotes,
-        "Replication to other regions is paused: run `vaultaire replication remote resume NAME` for each.",
-    );
 
     if let Some(objects) = objects {
         add_if(
@@ -205,6 +201,12 @@ fn next_steps(
     add_if(
         objects.is_none_or(|objects| objects.deletions_paused),
         "Garbage collection is paused until you have reviewed the unknown blobs: vaultaire cluster reconcile",
+    );
+
+    // This comes last, because it lets a load balancer send clients to a restored site.
+    add_if(
+        restored.has_remotes,
+        "Replication to other regions is paused: run `vaultaire replication remote resume NAME` for each.",
     );
     steps
 }

@@ -190,6 +190,8 @@ async fn from_notes(
                 is_refilling: false,
                 problem: String::new(),
                 failed_ms: None,
+                is_resynchronizing: false,
+                received: Vec::new(),
             }));
         }
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use vaultaire_proto::BucketName;
+use vaultaire_proto::region::ReceivedWrites;
 use vaultaire_proto::row::replication::{RecoveryPointNote, Remote};
 use vaultaire_storage::region::Region;
 
@@ -68,6 +69,8 @@ pub struct Sender {
     /// The time since the sender's last client request.
     pub idle_ms: u64,
     pub lagging: Vec<Lagging>,
+    /// The sender's recovery points for the writes of third sites.
+    pub received: Vec<(BucketName, ReceivedWrites)>,
 }
 
 impl Sender {
