@@ -273,8 +273,9 @@ def compose(fallback_dir):
 
 
 def packaging_tools():
-    """Installs the Debian tools that make the packages and check the systemd units."""
+    """Installs the Debian tools that make the packages and run the systemd units."""
     programs = {"dpkg-shlibdeps": "dpkg-dev", "strace": "strace", "systemd-analyze": "systemd"}
+    programs |= {"systemd-nspawn": "systemd-container", "ip": "iproute2", "curl": "curl", "dbus-daemon": "dbus"}
     packages = [package for program, package in programs.items() if not shutil.which(program)]
     if not packages:
         return

@@ -9,3 +9,4 @@ pub mod functions;
 pub mod recovery_secret;
 pub mod endpoint;
 pub mod quota;
+pub mod join_token;

@@ -27,7 +27,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status, Streaming};
 use vaultaire_cluster::data_dir::discovery::{self, StartingNode};
-use vaultaire_cluster::data_dir::identity;
+use vaultaire_cluster::data_dir::identity::{self, DataDirState};
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
@@ -37,6 +37,7 @@ use vaultaire_runtime::grpc::method::{Answer, Answers, Method, RawCodec, encode}
 use vaultaire_storage::outbound::redaction::redact_url;
 
 use crate::applied::SentChange;
+use crate::installation;
 
 const CONNECT_MAX: Duration = Duration::from_secs(3);
 
@@ -84,7 +85,7 @@ pub struct Conditions {
 /// Which node.
 #[derive(Clone, Debug, Args)]
 pub struct Target {
-    /// The data directory of a node on this machine [default: that of `vaultaire dev`].
+    /// The data directory of a node on this machine [default: that of `vaultaire dev` or of the installed node].
     #[arg(long, global = true, env = "VAULTAIRE_DATA_DIR", conflicts_with = "admin")]
     data_dir: Option<PathBuf>,
     /// The URL of a node's admin API, such as http://127.0.0.1:9001.
@@ -255,7 +256,7 @@ impl Target {
     pub fn data_dir(&self) -> Result<PathBuf, Error> {
         match &self.data_dir {
             Some(path) => Ok(path.clone()),
-            None => discovery::default_data_dir(),
+            None => installation::default_data_dir(),
         }
     }
 
@@ -287,7 +288,11 @@ fn credential_in(content: Secret) -> Secret {
 }
 
 async fn no_node(data_dir: &Path, named: bool) -> Error {
-    let start = if crate::dev_directory::is_of_server(data_dir) {
+    let is_installed = installation::data_dir().is_some_and(|installed| installed == data_dir);
+    let start = if is_installed && installation::has_systemd() {
+        let is_set_up = !matches!(identity::state(data_dir), Ok(DataDirState::Unused));
+        if is_set_up { "systemctl start vaultaire" } else { "vaultaire setup" }.to_owned()
+    } else if is_installed || crate::dev_directory::is_of_server(data_dir) {
         "vaultaire server".to_owned()
     } else if named {
         format!("vaultaire dev --data-dir {}", data_dir.display())

@@ -18,6 +18,7 @@ pub mod operations;
 pub mod replication;
 pub mod role;
 pub mod server;
+pub mod setup;
 pub mod simulate;
 pub mod site;
 pub mod tier;

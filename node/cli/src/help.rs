@@ -7,7 +7,7 @@ use clap::error::{ContextKind, ContextValue};
 
 /// Every command that is not a hidden alias is in one group. clap has a single heading for all.
 pub const GROUPS: [(&str, &[&str]); 7] = [
-    ("Server", &["dev", "server", "config"]),
+    ("Server", &["dev", "setup", "server", "config"]),
     ("Monitoring", &["info", "console", "verify", "operations", "audit"]),
     ("Buckets and access", &["bucket", "user", "access-key", "role", "encryption"]),
     ("Tiering and costs", &["simulate", "tier", "costs", "analytics"]),
@@ -16,7 +16,8 @@ pub const GROUPS: [(&str, &[&str]); 7] = [
     ("Help", &["completions", "man", "help"]),
 ];
 
-const FIRST_STEP: &str = "To start a server and get credentials for it, run `vaultaire dev`.";
+const FIRST_STEP: &str =
+    "To try Vaultaire, run `vaultaire dev`. For production, run `vaultaire setup`.";
 
 /// The commands for access keys and encryption keys, under all their names. Users confuse the two kinds.
 const KEY_COMMANDS: [&str; 4] = ["access-key", "encryption", "key", "keys"];

@@ -10,6 +10,7 @@ pub mod help;
 pub mod process;
 pub mod arguments;
 pub mod client;
+pub mod installation;
 pub mod dev_directory;
 pub mod runtime;
 pub mod output_files;
@@ -27,7 +28,7 @@ use vaultaire_proto::planted::{self, NotBuilt};
 use crate::client::Target;
 use crate::commands::{
     access_key, adopt, analytics, audit, backend, backup, cluster, completions, config, console,
-    costs, dev, encryption, info, man, migrate, node, operations, replication, role, server,
+    costs, dev, encryption, info, man, migrate, node, operations, replication, role, server, setup,
     simulate, site, tier, user, verify,
 };
 use crate::output::Output;
@@ -59,6 +60,8 @@ struct Cli {
 enum Command {
     /// Start a local development server with generated credentials.
     Dev(dev::Args),
+    /// Set up and start the installed node, or apply changes of its configuration.
+    Setup(Box<setup::Args>),
     /// Start a server node.
     Server(server::Args),
     /// Validate a configuration file.
@@ -179,6 +182,7 @@ fn dispatch(cli: Cli) -> Result<(), Error> {
     match cli.command {
         Command::Dev(args) => run_node(|| dev::run(args, output)),
         Command::Server(args) => run_node(|| server::run(args, output)),
+        Command::Setup(args) => run_command(setup::run(*args, output)),
         Command::Config(args) => config::run(args, output),
         Command::Info(target) => run_command(info::run(target, output)),
         Command::Console(args) => run_command(console::run(args, output)),
@@ -220,6 +224,8 @@ mod tests {
         for line in [
             "vaultaire dev --json --s3-addr 127.0.0.1:0 --tls",
             "vaultaire server --config f.toml",
+            "vaultaire setup --name n2 --disk /a --disk /b --member n1 --token t --json",
+            "vaultaire cluster token --replace n2",
             "vaultaire node status --json",
             "vaultaire bucket create photos --owner alice --json",
             "vaultaire access-key create --name alice --json --data-dir d",

@@ -1,4 +1,4 @@
-//! Starts, reloads and stops a node in this process, and reads the settings of a stopped one.
+//! Starts, reloads and stops a node in this process, and prepares a stopped one.
 
 pub mod membership;
 pub mod demo_clock;
@@ -7,3 +7,7 @@ pub mod reload;
 pub mod liveness;
 pub mod stopped;
 pub mod self_join;
+pub mod preflight;
+pub mod account;
+pub mod systemd;
+mod program;

@@ -1,21 +1,19 @@
 //! `vaultaire cluster`: forms a cluster, and changes its members. `init` and `join` prepare a data
 //! directory; everything else asks a running node.
 
+mod join;
 pub mod restore;
 pub mod compare;
 pub mod recover;
 pub mod gc;
 pub mod catalog;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
 use serde_json::{Value, json};
-use vaultaire_cluster::data_dir::discovery;
-use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_cluster::error::Error;
-use vaultaire_data::recovery::sources;
 use vaultaire_proto::row::NodeRole;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::NODES;
@@ -23,7 +21,6 @@ use vaultaire_runtime::grpc::names::NODES;
 use crate::client::{Client, NodeArgs, Target, operations};
 use crate::output::cluster::{phase_name, role_name};
 use crate::output::{Output, all_bare, bare, table, time};
-use crate::process::membership::{allow_founding, join_cluster, peer_of, read_settings};
 
 pub type Args = NodeArgs<Command>;
 
@@ -31,19 +28,19 @@ pub type Args = NodeArgs<Command>;
 pub enum Command {
     /// Initialize an empty data directory as the first node of a new cluster.
     Init {
-        /// The configuration file, with a [peer] section.
+        /// The configuration file, with a [peer] section [default: that of the installed node].
         #[arg(long)]
-        config: PathBuf,
+        config: Option<PathBuf>,
     },
     /// Initialize an empty data directory as a new member of a running cluster.
     Join {
-        /// The configuration file, with a [peer] section.
+        /// The configuration file, with a [peer] section [default: that of the installed node].
         #[arg(long)]
-        config: PathBuf,
-        /// The peer address of any member, as host:port.
+        config: Option<PathBuf>,
+        /// The peer address of any member, as host:port [default: `peer.join`].
         #[arg(long)]
-        member: String,
-        /// A file containing a join token from `vaultaire cluster token`.
+        member: Option<String>,
+        /// A file containing a join token from `vaultaire cluster token`, or `-` for stdin.
         #[arg(long)]
         token_file: PathBuf,
         /// Join as a non-voting member (Raft learner).
@@ -61,8 +58,11 @@ pub enum Command {
         /// Allow any number of nodes to join with the token [default: one node].
         #[arg(long, alias = "many")]
         reusable: bool,
+        /// First remove this stopped node, which has lost its metadata and will join again with its disks.
+        #[arg(long, value_name = "NODE_NAME")]
+        replace: Option<String>,
         /// Revoke all join tokens instead of creating one.
-        #[arg(long, conflicts_with_all = ["valid", "reusable"])]
+        #[arg(long, conflicts_with_all = ["valid", "reusable", "replace"])]
         revoke: bool,
     },
     /// Recover from permanent quorum loss by making one stopped node the only member.
@@ -132,18 +132,24 @@ pub enum Command {
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let Args { command, target } = args;
     match command {
-        Command::Init { config } => init(&config, output).await,
+        Command::Init { config } => join::init(config, output).await,
         Command::Join { config, member, token_file, learner, gateway } => {
             let role = match (learner, gateway) {
                 (true, _) => NodeRole::Learner,
                 (false, true) => NodeRole::Gateway,
                 (false, false) => NodeRole::Voter,
             };
-            join_and_print(&config, &member, &token_file, role, output).await
+            join::join(config, member, &token_file, role, output).await
         }
-        Command::Token { revoke: true, .. } => revoke_tokens(target.connect().await?, output).await,
-        Command::Token { valid, reusable, revoke: false } => {
-            token(target.connect().await?, valid, reusable, output).await
+        Command::Token { revoke: true, .. } => {
+            join::revoke_tokens(target.connect().await?, output).await
+        }
+        Command::Token { valid, reusable, replace, revoke: false } => {
+            let client = target.connect().await?;
+            if let Some(name) = replace {
+                join::remove_for_rejoin(&client, &name, output).await?;
+            }
+            join::token(client, valid, reusable, output).await
         }
         Command::Recover(args) => recover::run(args, &target, output).await,
         Command::Restore(args) => restore::run(args, &target, output).await,
@@ -172,65 +178,6 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         Command::Compare => compare::run(target.connect().await?, output).await,
         Command::ConfirmTime { date } => confirm_time(target.connect().await?, date, output).await,
     }
-}
-
-async fn init(config: &Path, output: Output) -> Result<(), Error> {
-    // Disks only: the credentials of a cloud may be readable only by the service, whose start checks it.
-    let mut local = read_settings(config)?;
-    local.backends.retain(|named| named.kind().is_of_node());
-    peer_of(&local)?;
-    sources::ensure_unclaimed(&DataDir::lock(&local.data_dir)?, &local).await?;
-
-    let settings = allow_founding(config)?;
-    let value = json!({ "data_dir": settings.data_dir });
-    output.print(&value, || {
-        format!(
-            "{} is initialized for a new cluster. Start the node with\n\n  \
-             vaultaire server --config {}\n\n\
-             then save its recovery secret with `vaultaire backup secret FILE`, and create join \
-             tokens for the other nodes with \
-             `vaultaire cluster token --data-dir {}`",
-            settings.data_dir.display(),
-            config.display(),
-            settings.data_dir.display(),
-        )
-    })
-}
-
-async fn join_and_print(
-    config: &Path,
-    member: &str,
-    token_file: &Path,
-    role: NodeRole,
-    output: Output,
-) -> Result<(), Error> {
-    let token = discovery::read_token(token_file)?
-        .ok_or_else(|| Error::Usage(format!("{} contains no token", token_file.display())))?;
-    let settings = read_settings(config)?;
-    let (node, cluster) = join_cluster(settings, member, token.expose(), role).await?;
-    let value = json!({ "node": node.0, "cluster_id": cluster.to_string() });
-    output.print(&value, || {
-        format!(
-            "this is node {node} of cluster {cluster}: start it with\n\n  vaultaire server --config {}",
-            config.display()
-        )
-    })
-}
-
-async fn token(client: Client, valid: Duration, many: bool, output: Output) -> Result<(), Error> {
-    let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);
-    let request = admin::CreateJoinTokenRequest { valid_ms, many };
-    let made = client.call(request).await?;
-    let value = json!({ "token": made.token, "expires_at_ms": made.expires_at_ms });
-    // Alone on its line, so that it can be written to a file.
-    output.print(&value, || made.token.clone())
-}
-
-async fn revoke_tokens(client: Client, output: Output) -> Result<(), Error> {
-    client.call(admin::RevokeJoinTokensRequest {}).await?;
-    output.print(&json!({ "revoked": true }), || {
-        "all join tokens are revoked; nodes that have joined remain members".to_owned()
-    })
 }
 
 async fn members(client: Client, output: Output) -> Result<(), Error> {

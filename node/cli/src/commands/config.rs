@@ -1,18 +1,18 @@
 //! `vaultaire config check`: whether a file would start a node, without starting one.
 
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use serde_json::json;
-use vaultaire_cluster::data_dir::identity;
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::config::file::Config;
-use vaultaire_runtime::config::settings::NamedBackend;
+use vaultaire_runtime::config::settings::Settings;
 use vaultaire_runtime::config::tls;
-use vaultaire_storage::config::BackendConfig;
 
+use crate::installation;
 use crate::output::Output;
+use crate::process::account::Account;
+use crate::process::{preflight, systemd};
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -23,25 +23,45 @@ pub struct Args {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Validate a configuration file without starting a server.
-    Check { file: PathBuf },
+    Check {
+        /// The file [default: that of the installed node].
+        file: Option<PathBuf>,
+    },
 }
 
 pub fn run(args: Args, output: Output) -> Result<(), Error> {
     let Command::Check { file } = args.command;
+    let file = file.or_else(installation::config_file);
+    let file = file.unwrap_or_else(|| installation::CONFIG_FILE.into());
+
     let mut settings = Config::read(&file)?.settle()?;
     settings.check()?;
     tls::load(&settings)?;
     tls::load_for_http(&settings)?;
-    let has_served = identity::has_served(&settings.data_dir)?;
-    let mut absent = Vec::new();
-    for named in &settings.backends {
-        match missing_folder(named, &settings.data_dir) {
-            // A node that lost a disk starts without it.
-            Some(why) if has_served => absent.push(format!("backend {} {why}", named.name)),
-            Some(why) => return Err(Error::setting(format!("backends.{}.path", named.name), why)),
-            None => {}
-        }
+
+    let mut warnings = preflight::check_disks(&settings)?;
+    check_connections(&mut settings)?;
+
+    // Another program may use the ports until the node starts, so these are only warnings.
+    warnings.extend(preflight::unavailable_addresses(&settings));
+    if file == Path::new(installation::CONFIG_FILE) {
+        warnings.extend(check_service(&settings)?);
     }
+
+    // The disks of a list follow each other, and have the name of their section.
+    let mut backends: Vec<&str> =
+        settings.backends.iter().map(|named| named.name.as_str()).collect();
+    backends.dedup();
+    let value = json!({
+        "file": file, "ok": true, "data_dir": settings.data_dir, "backends": backends, "warnings": warnings,
+    });
+    output.print(&value, || {
+        let fine = format!("{}: the configuration is valid", file.display());
+        std::iter::once(fine).chain(warnings).collect::<Vec<_>>().join("\nwarning: ")
+    })
+}
+
+fn check_connections(settings: &mut Settings) -> Result<(), Error> {
     for named in &mut settings.backends {
         if let Err((setting, why)) = named.config.check_connection() {
             return Err(Error::setting(format!("backends.{}.{setting}", named.name), why));
@@ -52,38 +72,38 @@ pub fn run(args: Args, output: Output) -> Result<(), Error> {
             secret.read(&named.name).map_err(|error| Error::setting(key, error))?;
         }
     }
-
-    // The disks of a list follow each other, and have the name of their section.
-    let mut backends: Vec<&str> =
-        settings.backends.iter().map(|named| named.name.as_str()).collect();
-    backends.dedup();
-    let value = json!({
-        "file": file, "ok": true, "data_dir": settings.data_dir, "backends": backends, "warnings": absent,
-    });
-    output.print(&value, || {
-        let fine = format!("{}: the configuration is valid", file.display());
-        std::iter::once(fine).chain(absent).collect::<Vec<_>>().join("\nwarning: ")
-    })
+    Ok(())
 }
 
-/// Why the folder of a disk can neither be used nor made. A node makes its data directory with all
-/// above it, and the folder itself. Any other missing folder is most likely a disk that is not mounted.
-fn missing_folder(named: &NamedBackend, data_dir: &Path) -> Option<String> {
-    let BackendConfig::Disk(disk) = &named.config else { return None };
-    let path = disk.path.as_path();
-    let above = path.parent().filter(|above| !above.as_os_str().is_empty());
-    let above = above.unwrap_or(Path::new("."));
-    // A folder that this user may not inspect counts as present.
-    let is_absent =
-        |path: &Path| path.metadata().is_err_and(|why| why.kind() == ErrorKind::NotFound);
-    let (shown, above_shown) = (path.display(), above.display());
-    if path.is_file() {
-        Some(format!("is {shown}, which is a file: specify a directory"))
-    } else if is_absent(path) && is_absent(above) && !data_dir.starts_with(above) {
-        Some(format!(
-            "is {shown}, but the directory {above_shown} does not exist: mount the disk, or create the directory"
-        ))
-    } else {
-        None
+/// Checks the configuration against the user and the sandbox of the systemd unit. Returns warnings.
+fn check_service(settings: &Settings) -> Result<Vec<String>, Error> {
+    let (Ok(()), Some(account)) = (systemd::ensure_unit(), Account::of_service()) else {
+        return Ok(Vec::new());
+    };
+    preflight::ensure_readable(settings, &account)?;
+
+    let directories = preflight::written_directories(settings);
+    let read_only = systemd::read_only(&directories);
+    let is_unwritable = |directory: &&PathBuf| {
+        let nearest = directory.ancestors().find(|above| above.exists());
+        let is_owned = nearest.is_some_and(|path| account.owns(path));
+
+        read_only.contains(directory)
+            || !(is_owned || directory.starts_with(systemd::STATE_DIRECTORY))
+    };
+
+    let mut warnings = Vec::new();
+    for directory in directories.iter().filter(is_unwritable) {
+        let why = format!(
+            "the service may be unable to write to {}: run `vaultaire setup` to give it access",
+            directory.display()
+        );
+
+        // The node starts without a disk, but not without its data directory.
+        if *directory == settings.data_dir && read_only.contains(&directory) {
+            return Err(Error::Unmet(why));
+        }
+        warnings.push(why);
     }
+    Ok(warnings)
 }

@@ -18,6 +18,7 @@ use crate::applied;
 use crate::client::key_export::{Export, keys, open, open_cipher, opened, read, write_export};
 use crate::client::{Client, NodeArgs, Target, changes};
 use crate::output::{Output, STDOUT};
+use crate::process::account;
 
 pub type Args = NodeArgs<Command>;
 
@@ -187,6 +188,7 @@ fn restore(target: &Target, exported: &Export, output: Output) -> Result<(), Err
     if !data_dir.is_dir() {
         return Err(Error::Usage(format!("{} is not a data directory", data_dir.display())));
     }
+    account::act_as_owner(&data_dir, &[], || None)?;
     let held = DataDir::lock(&data_dir)?;
     let Some(identity) = held.identity()? else {
         return Err(Error::Usage(format!("{} belongs to no cluster", data_dir.display())));

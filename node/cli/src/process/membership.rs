@@ -2,12 +2,14 @@
 
 use std::path::Path;
 
+use futures::future::join_all;
 use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::gateway::roster;
 use vaultaire_cluster::peer::token::Token;
 use vaultaire_cluster::peer_services::join::{self, Applicant};
+use vaultaire_data::recovery::sources;
 use vaultaire_proto::row::NodeRole;
 use vaultaire_proto::{ClusterId, NodeId};
 use vaultaire_runtime::config::settings::{NodeKind, Peer, Settings};
@@ -24,6 +26,31 @@ pub fn read_settings(config: &Path) -> Result<Settings, Error> {
 pub fn peer_of(settings: &Settings) -> Result<Peer, Error> {
     let why = "is missing: add a [peer] section whose `addr` the other nodes can reach";
     settings.peer.clone().ok_or_else(|| Error::setting("peer", why))
+}
+
+/// Fails if a new cluster on this node would be a second one: its disks hold the data of a cluster, or a configured
+/// peer answers.
+pub async fn ensure_no_cluster(settings: &Settings) -> Result<(), Error> {
+    let members = settings
+        .peer
+        .iter()
+        .flat_map(|peer| peer.join.iter().map(|join| &join.member).chain(&peer.seeds));
+    let probes =
+        members.map(|member| async move { join::is_member_at(member).await.then_some(member) });
+
+    if let Some(member) = join_all(probes).await.into_iter().flatten().next() {
+        return Err(Error::Unmet(format!(
+            "a cluster already answers at {member}, so no new one was created. Join it with a token \
+             from `vaultaire cluster token` on one of its nodes; if this node has lost its metadata, \
+             add `--replace {}` there. For a separate cluster, remove `peer.join` and `peer.seeds`",
+            settings.node_name
+        )));
+    }
+
+    // Disks only: the credentials of a cloud may be readable only by the service, whose start checks it.
+    let mut local = settings.clone();
+    local.backends.retain(|named| named.kind().is_of_node());
+    sources::ensure_unclaimed(&local).await
 }
 
 pub fn allow_founding(config: &Path) -> Result<Settings, Error> {

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use vaultaire_cluster::data_dir::discovery;
 use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer_services::join::is_member_at;
 use vaultaire_proto::row::NodeRole;
 use vaultaire_runtime::config::settings::{SelfJoin, Settings};
 
@@ -42,9 +43,17 @@ fn ready(settings: &Settings) -> Result<Option<DataDir>, Error> {
 async fn wait(settings: &Settings, join: &SelfJoin) -> Result<DataDir, Error> {
     let mut logged: Option<Instant> = None;
     loop {
-        if let Some(ready) = ready(settings)? {
-            return Ok(ready);
+        match ready(settings) {
+            Ok(Some(ready)) => return Ok(ready),
+            Ok(None) => {}
+            // `cluster init` or `cluster join` runs on the directory.
+            Err(Error::DataDirInUse { .. }) => {
+                tokio::time::sleep(PAUSE).await;
+                continue;
+            }
+            Err(error) => return Err(error),
         }
+
         let why = match discovery::read_token(&join.token_file)? {
             None => format!("{} has no token yet", join.token_file.display()),
             Some(token) => {
@@ -60,10 +69,18 @@ async fn wait(settings: &Settings, join: &SelfJoin) -> Result<DataDir, Error> {
         };
         if logged.is_none_or(|at| at.elapsed() >= LOG_EVERY) {
             logged = Some(Instant::now());
-            tracing::warn!(
-                why,
-                "waiting to join a cluster; `vaultaire cluster init` makes this node the first of a new one"
-            );
+            if is_member_at(&join.member).await {
+                tracing::warn!(
+                    why,
+                    "waiting to join the running cluster; if this node has lost its metadata, join with a token from `vaultaire cluster token --replace {}`",
+                    settings.node_name
+                );
+            } else {
+                tracing::warn!(
+                    why,
+                    "waiting to join a cluster, of which no node answers; if there has never been one, run `vaultaire cluster init` on one node"
+                );
+            }
         }
         tokio::time::sleep(PAUSE).await;
     }

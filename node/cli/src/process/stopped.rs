@@ -1,4 +1,4 @@
-//! Finds the settings of a stopped node, for `cluster recover` and `cluster restore`.
+//! Finds the settings of a stopped node, for the commands that write to its data directory.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,10 @@ use vaultaire_cluster::error::Error;
 use vaultaire_runtime::config::settings::Settings;
 
 use crate::client::Target;
+use crate::installation;
+use crate::process::account::{self, Account};
 use crate::process::reload::read_config;
+use crate::process::{preflight, systemd};
 
 /// The sources of a stopped node's settings, as `vaultaire server` takes them.
 #[derive(Clone, Debug)]
@@ -18,7 +21,8 @@ pub struct StoppedNode {
 
 impl StoppedNode {
     /// `--config` alone describes the node, because a shell may have VAULTAIRE_DATA_DIR set for
-    /// commands to another node. Without that flag, the variables of `vaultaire server` apply.
+    /// commands to another node. Without that flag, the variables of `vaultaire server` apply, and
+    /// without those the installed configuration.
     pub fn new(config: Option<PathBuf>, target: &Target) -> Self {
         if let Some(config) = config {
             return Self::of_file(config);
@@ -26,7 +30,8 @@ impl StoppedNode {
 
         let variable = std::env::var_os("VAULTAIRE_CONFIG").filter(|path| !path.is_empty());
         let data_dir = target.given_data_dir().map(Path::to_owned);
-        Self { config: variable.map(PathBuf::from), data_dir }
+        let installed = installation::config_file().filter(|_| data_dir.is_none());
+        Self { config: variable.map(PathBuf::from).or(installed), data_dir }
     }
 
     pub fn of_file(config: PathBuf) -> Self {
@@ -43,7 +48,27 @@ impl StoppedNode {
         Ok(settings)
     }
 
+    /// The settings, for a command that goes on to write the node's files. See [`account::act_as_owner`].
+    pub fn settings_as_owner(&self) -> Result<Settings, Error> {
+        let settings = self.settings()?;
+        let service_user = || Account::of_service().filter(|_| self.is_service());
+
+        account::act_as_owner(&settings.data_dir, &preflight::disks(&settings), service_user)?;
+        Ok(settings)
+    }
+
+    /// Whether systemd starts this node.
+    fn is_service(&self) -> bool {
+        self.config.as_deref() == Some(Path::new(installation::CONFIG_FILE))
+            && self.data_dir.is_none()
+            && systemd::ensure_unit().is_ok()
+    }
+
     pub fn start_command(&self) -> String {
+        if self.is_service() {
+            return "vaultaire setup".to_owned();
+        }
+
         let config = self.config.iter().map(|path| format!(" --config {}", path.display()));
         let data_dir = self.data_dir.iter().map(|path| format!(" --data-dir {}", path.display()));
         format!("vaultaire server{}", config.chain(data_dir).collect::<String>())

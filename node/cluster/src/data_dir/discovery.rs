@@ -2,6 +2,7 @@
 //! directory. The command line's `client` makes the calls.
 
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
@@ -44,6 +45,11 @@ pub struct Announcement {
 impl Announcement {
     pub fn write(&self, data_dir: &Path) -> Result<(), Error> {
         files::write_json(&data_dir.join(FILE), self, Readers::Everyone)
+    }
+
+    /// When the node of a data directory last finished a start.
+    pub fn written_at(data_dir: &Path) -> Option<SystemTime> {
+        data_dir.join(FILE).metadata().and_then(|found| found.modified()).ok()
     }
 
     /// Removes the file. A crash leaves it behind, but then the lock is free and `find` ignores it.

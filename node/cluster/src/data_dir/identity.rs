@@ -318,6 +318,41 @@ pub fn has_served(path: &Path) -> Result<bool, Error> {
     }
 }
 
+/// How far a data directory has come towards running a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataDirState {
+    Unused,
+    /// Its first start will create a cluster.
+    Initialized,
+    /// It has joined a cluster, and has not started since.
+    Joined,
+    Started,
+}
+
+/// Reads the state without locking or changing the directory. Metadata counts even if its identity file is lost.
+pub fn state(path: &Path) -> Result<DataDirState, Error> {
+    let has = |name: &str| {
+        let file = path.join(name);
+        file.try_exists().map_err(|source| Error::file("read", &file, source))
+    };
+    let has_metadata = !has(FOUNDING)? && FOUNDED.iter().any(|name| path.join(name).exists());
+
+    Ok(if has(IDENTITY)? && has(JOINING)? {
+        DataDirState::Joined
+    } else if has(IDENTITY)? || has_metadata {
+        DataDirState::Started
+    } else if has(INITIALISED)? {
+        DataDirState::Initialized
+    } else {
+        DataDirState::Unused
+    })
+}
+
+/// Whether the directory has tables that are not those of an interrupted first start.
+pub fn has_tables(path: &Path) -> bool {
+    path.join("tables").exists() && !path.join(FOUNDING).exists()
+}
+
 /// Whether a process has locked the directory.
 pub fn is_held(path: &Path) -> bool {
     let Ok(lock) = File::open(path.join(LOCK)) else { return false };

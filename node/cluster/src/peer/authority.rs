@@ -15,7 +15,11 @@ use vaultaire_proto::{ClusterId, NodeId};
 
 use super::{ANY_SERVER_NAME, server_name};
 use crate::data_dir::files::{self, Readers};
+use crate::data_dir::secrets::Secret;
 use crate::error::Error;
+
+/// The name of every cluster's authority.
+pub const COMMON_NAME: &str = "Vaultaire cluster authority";
 
 const FOLDER: &str = "peer";
 const CERTIFICATE: &str = "authority.pem";
@@ -128,6 +132,17 @@ impl Authority {
         })
     }
 
+    /// Issues a server certificate for the ports that clients use, and returns it with its key, in PEM. It cannot
+    /// authenticate a node, because it has no name of one and is not valid for a TLS client.
+    pub fn issue_for_clients(&self, names: &[String]) -> Result<(String, Secret), Error> {
+        let key = KeyPair::generate().map_err(|error| fail(&error))?;
+        let certificate = server_leaf(names)
+            .and_then(|params| params.signed_by(&key, &self.issuer()?))
+            .map_err(|error| fail(&error))?;
+
+        Ok((certificate.pem(), Secret::new(key.serialize_pem())))
+    }
+
     fn issuer(&self) -> Result<Issuer<'static, KeyPair>, rcgen::Error> {
         Ok(Issuer::new(params(), KeyPair::from_pem(&self.key)?))
     }
@@ -144,7 +159,7 @@ fn params() -> CertificateParams {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    params.distinguished_name.push(DnType::CommonName, "Vaultaire cluster authority");
+    params.distinguished_name.push(DnType::CommonName, COMMON_NAME);
     params
 }
 
@@ -156,6 +171,16 @@ fn leaf(cluster: ClusterId, node: NodeId) -> Result<CertificateParams, rcgen::Er
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.use_authority_key_identifier_extension = true;
     params.distinguished_name.push(DnType::CommonName, format!("Vaultaire node {node}"));
+    Ok(params)
+}
+
+/// It keeps rcgen's validity of centuries: nobody renews it, and each node has the authority's key anyway.
+fn server_leaf(names: &[String]) -> Result<CertificateParams, rcgen::Error> {
+    let mut params = CertificateParams::new(names)?;
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.use_authority_key_identifier_extension = true;
+    params.distinguished_name.push(DnType::CommonName, "Vaultaire");
     Ok(params)
 }
 

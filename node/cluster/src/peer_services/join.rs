@@ -201,8 +201,9 @@ fn name_in_use(name: &str, members: &[NodeRow]) -> Error {
     let history = if *incarnation > 0 { "joined and run" } else { "joined" };
     Error::Unmet(format!(
         "{subject} has already {history} as node {id}, so it cannot use a new data directory; if \
-         the old one is lost, run `vaultaire cluster remove {id} --lost` first, and it joins as a \
-         new node. Another machine needs another name"
+         the old one is lost, join with a token from `vaultaire cluster token --replace {name}`. If \
+         its disks are lost too, run `vaultaire cluster remove {id} --lost` first. Another machine \
+         needs another name"
     ))
 }
 
@@ -270,12 +271,24 @@ fn member(node: wire::Node) -> NodeRow {
     }
 }
 
-/// Fetches the CA certificate from a member, and checks it against the token's hash. The connection is used
-/// for nothing else.
+/// Whether a peer port answers at this address, of whichever cluster.
+pub async fn is_member_at(address: &str) -> bool {
+    matches!(timeout(GREETING_MAX, certificates_of(address)).await, Ok(Ok(_)))
+}
+
+/// Fetches the CA certificate from a member, and checks it against the token's hash.
 async fn pinned_authority(
     address: &str,
     hash: [u8; 32],
 ) -> Result<CertificateDer<'static>, String> {
+    let shown = certificates_of(address).await?;
+    shown.into_iter().find(|certificate| authority::hash(certificate) == hash).ok_or_else(|| {
+        "it belongs to another cluster than the token: check the address, or make a token on one of its nodes".to_owned()
+    })
+}
+
+/// The certificates that a peer port shows. The connection is used for nothing else.
+async fn certificates_of(address: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     let stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
     let mut config = rustls::ClientConfig::builder()
         .dangerous()
@@ -286,10 +299,7 @@ async fn pinned_authority(
     let connected = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
     let connected = connected.map_err(|error| format!("{error}; is this the peer port?"))?;
     let shown = connected.get_ref().1.peer_certificates().unwrap_or_default();
-    let pinned = shown.iter().find(|certificate| authority::hash(certificate) == hash);
-    pinned.map(|certificate| certificate.clone().into_owned()).ok_or_else(|| {
-        "it belongs to another cluster than the token: check the address, or make a token on one of its nodes".to_owned()
-    })
+    Ok(shown.iter().map(|certificate| certificate.clone().into_owned()).collect())
 }
 
 fn pem(certificate: &CertificateDer<'_>) -> String {

@@ -65,6 +65,7 @@ use crate::observe::monitor::HealthMonitor;
 use crate::observe::status::StatusContext;
 use crate::start::console::ConsoleContext;
 use crate::start::engine::Engine;
+use crate::start::listen;
 use crate::{imports, observe};
 
 /// The parts of a node from which the contexts are built.
@@ -498,11 +499,14 @@ impl NodeParts<'_> {
     }
 
     fn s3_url(&self) -> String {
-        self.settings.console.s3_public_url.as_ref().unwrap_or(&self.announcement.s3_url).clone()
+        let own = || listen::advertised_url(&self.announcement.s3_url, self.settings.peer.as_ref());
+        self.settings.console.s3_public_url.clone().unwrap_or_else(own)
     }
 
     fn console_url(&self) -> String {
-        self.settings.console.public_url.as_ref().unwrap_or(&self.announcement.http_url).clone()
+        let own =
+            || listen::advertised_url(&self.announcement.http_url, self.settings.peer.as_ref());
+        self.settings.console.public_url.clone().unwrap_or_else(own)
     }
 
     fn stores(&self) -> Vec<StoreLocation> {

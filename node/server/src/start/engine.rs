@@ -125,7 +125,7 @@ impl Engine {
         settings.check_backends(NodeKind::Storage)?;
         match identity {
             Some(identity) => self_repair::run(data_dir, identity, settings).await?,
-            None => sources::ensure_unclaimed(data_dir, settings).await?,
+            None => sources::ensure_unclaimed(settings).await?,
         }
         recovered_node::begin(data_dir, settings).await?;
         let (local, origin) = load_identity(data_dir, identity, settings)?;

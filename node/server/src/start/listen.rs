@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use tokio::net::TcpListener;
 use vaultaire_cluster::error::Error;
-use vaultaire_runtime::config::settings::Settings;
+use vaultaire_runtime::config::settings::{Peer, Settings};
 
 /// The sockets for clients, operators and monitoring.
 #[derive(Debug)]
@@ -72,6 +72,15 @@ pub fn url(scheme: &str, addr: SocketAddr) -> String {
     }
 }
 
+/// The form of a [`url`] for other machines. A port that listens on all addresses is also reached at the host that the
+/// node advertises to its peers.
+pub fn advertised_url(local_url: &str, peer: Option<&Peer>) -> String {
+    match peer.and_then(|peer| peer.advertise.rsplit_once(':')) {
+        Some((host, _)) => local_url.replacen("://localhost:", &format!("://{host}:"), 1),
+        None => local_url.to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
@@ -85,6 +94,17 @@ mod tests {
         let error = bind_addr("S3", "--s3-addr", addr).await.unwrap_err().to_string();
         assert!(error.contains("S3") && error.contains(&addr.to_string()), "{error}");
         assert!(error.contains("--s3-addr"), "{error}");
+    }
+
+    #[test]
+    fn links_name_the_advertised_host_only_for_a_wildcard() {
+        let addr = "0.0.0.0:9003".parse().unwrap();
+        let peer =
+            Peer { addr, advertise: "node-1:9003".to_owned(), seeds: Vec::new(), join: None };
+        let link = |addr: &str| advertised_url(&url("https", addr.parse().unwrap()), Some(&peer));
+
+        assert_eq!(link("0.0.0.0:9000"), "https://node-1:9000");
+        assert_eq!(link("127.0.0.1:9000"), "https://127.0.0.1:9000");
     }
 
     #[test]

@@ -33,7 +33,7 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
         return Err(Error::Usage(why.to_owned()));
     }
 
-    let settings = node.settings()?;
+    let settings = node.settings_as_owner()?;
     if args.cancel {
         recovered_node::cancel(&settings)?;
         return output.print(&json!({ "cancelled": true }), || {

@@ -5,14 +5,12 @@ mod report;
 
 use std::io::ErrorKind;
 use std::net::TcpListener;
-use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 use vaultaire_cluster::error::Error;
 use vaultaire_data::recovery::restored::{RestoreRequest, restore};
 use vaultaire_runtime::config::settings::Settings;
 use vaultaire_server::start::environment;
-use vaultaire_storage::config::BackendConfig;
 
 use crate::arguments::recovery_secret;
 use crate::client::{Target, reconcile};
@@ -26,7 +24,7 @@ pub struct Args {
     /// incremental backups are applied. Leaves relinking and salvage to `cluster reconcile` and `cluster salvage` [default: the newest metadata on the backends].
     backup: Option<PathBuf>,
     /// The configuration file of the node to restore
-    /// [default: VAULTAIRE_CONFIG, or a server without a configuration file in --data-dir].
+    /// [default: VAULTAIRE_CONFIG, a server without a configuration file in --data-dir, or the installed node].
     #[arg(long)]
     config: Option<PathBuf>,
     /// A file with the recovery secret, a key export, or the passphrase of the backup
@@ -57,7 +55,7 @@ pub struct Args {
 
 pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Error> {
     let node = StoppedNode::new(args.config, target);
-    let mut settings = node.settings()?;
+    let mut settings = node.settings_as_owner()?;
     let mut start_command = node.start_command();
 
     let of_dev =
@@ -80,9 +78,6 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
     };
 
     let runs_node = request.backup.is_none();
-    if runs_node {
-        ensure_owner(&settings)?;
-    }
     // The disks of `dev` are in its data directory, which the restore locks.
     if runs_node && !is_dev {
         ensure_stopped(&settings)?;
@@ -139,22 +134,4 @@ fn ensure_stopped(settings: &Settings) -> Result<(), Error> {
         ))),
         Ok(_) | Err(_) => Ok(()),
     }
-}
-
-/// The restore writes to the data disks, and the service could not replace files that belong to root.
-fn ensure_owner(settings: &Settings) -> Result<(), Error> {
-    if !rustix::process::geteuid().is_root() {
-        return Ok(());
-    }
-
-    for named in &settings.backends {
-        let BackendConfig::Disk(disk) = &named.config else { continue };
-        if let Ok(owner @ 1..) = disk.path.join("blobs").metadata().map(|found| found.uid()) {
-            return Err(Error::Usage(format!(
-                "{} belongs to user {owner}: run this command as that user; see \"Backup and restore\" in the manual",
-                disk.path.display()
-            )));
-        }
-    }
-    Ok(())
 }

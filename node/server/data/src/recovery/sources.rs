@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::join_all;
-use vaultaire_cluster::data_dir::identity::DataDir;
+use vaultaire_cluster::data_dir::identity;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::ClusterId;
 use vaultaire_runtime::config::settings::{NamedBackend, Settings};
@@ -135,17 +135,17 @@ pub async fn cluster_of(settings: &Settings) -> Result<ClusterId, Error> {
 }
 
 /// Fails if a node without metadata would create a new cluster over the data of an existing one.
-pub async fn ensure_unclaimed(data_dir: &DataDir, settings: &Settings) -> Result<(), Error> {
+pub async fn ensure_unclaimed(settings: &Settings) -> Result<(), Error> {
     // Only the identity file is lost. The start checks the backends against the tables.
-    if data_dir.path().join("tables").exists() && !data_dir.is_founding() {
+    if identity::has_tables(&settings.data_dir) {
         return Ok(());
     }
 
     // Startup reports an unreadable backend later, and a restore is still possible then.
     let Some((cluster, place)) = owners(settings).await.0.pop_first() else { return Ok(()) };
     let join = if settings.peer.is_some() {
-        " If other nodes of that cluster still serve, run `vaultaire cluster remove NODE --keep-disks --wait` on \
-         one of them instead, and then `vaultaire cluster join` here. If one is intact but has no quorum, run \
+        " If other nodes of that cluster still serve, run `vaultaire cluster token --replace NAME` on \
+         one of them instead, and join with that token here. If one is intact but has no quorum, run \
          `vaultaire cluster recover` there, which loses less than a restore."
     } else {
         ""
@@ -154,7 +154,7 @@ pub async fn ensure_unclaimed(data_dir: &DataDir, settings: &Settings) -> Result
         "{} has no metadata, but backend {place} holds data of cluster {cluster}, so no new cluster was \
          created. To bring that cluster back, run `vaultaire cluster restore --config FILE --secret-file \
          FILE`.{join} For a new cluster, configure empty backends",
-        data_dir.path().display()
+        settings.data_dir.display()
     )))
 }
 

@@ -118,7 +118,7 @@ pub struct S3 {
     /// Listen address for S3 clients. Default: `127.0.0.1:9000`.
     pub addr: Option<SocketAddr>,
     /// Base URL of [share links](../security/share-links.md), such as `"https://s3.example.com"`.
-    /// Default: this node's S3 address.
+    /// Default: this node's S3 port, at the host of `peer.advertise` if `addr` is a wildcard.
     pub public_url: Option<String>,
     /// Domain for virtual-hosted-style requests (`bucket.DOMAIN`).
     pub base_domain: Option<String>,
@@ -303,9 +303,14 @@ impl Config {
         }
         let text =
             std::fs::read_to_string(path).map_err(|source| Error::file("read", path, source))?;
+        Ok(Self::of_text(&text, path)?.with_environment(|name| std::env::var(name).ok()))
+    }
+
+    /// The configuration that a file at `path` would have with this text, without environment variables.
+    pub fn of_text(text: &str, path: &Path) -> Result<Self, Error> {
+        let fail = |message: String| Error::Config { path: path.to_owned(), message };
         let folder = path.parent().unwrap_or(Path::new("."));
-        let config = Self::parse(&text).map_err(fail)?;
-        Ok(config.relative_to(folder).with_environment(|name| std::env::var(name).ok()))
+        Ok(Self::parse(text).map_err(fail)?.relative_to(folder))
     }
 
     /// Parses the text of a file. Errors name the line, and the key that was probably meant.
@@ -318,6 +323,8 @@ impl Config {
         let given = |name| variable(name).filter(|text| !text.is_empty());
         self.node_name = given("VAULTAIRE_NODE_NAME").or(self.node_name);
         self.zone = given("VAULTAIRE_ZONE").or(self.zone);
+        self.s3.public_url = given("VAULTAIRE_S3_PUBLIC_URL").or(self.s3.public_url);
+        self.http.public_url = given("VAULTAIRE_HTTP_PUBLIC_URL").or(self.http.public_url);
         self.memory_variable = given(memory::VARIABLE);
         if let Some(peer) = &mut self.peer {
             peer.advertise = given("VAULTAIRE_PEER_ADVERTISE").or(peer.advertise.take());

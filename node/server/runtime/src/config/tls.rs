@@ -10,10 +10,14 @@ use rcgen::{
     KeyUsagePurpose, SanType,
 };
 use rustls::ServerConfig;
+use rustls::client::verify_server_name;
+use rustls::server::ParsedCertificate;
 use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use vaultaire_cluster::data_dir::files::{self, Readers};
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer::authority;
+use x509_parser::parse_x509_certificate;
 
 use crate::config::certificate::RenewedCertificate;
 use crate::config::settings::{Settings, Tls};
@@ -55,11 +59,32 @@ pub fn load_for_http(settings: &Settings) -> Result<Option<ServerTls>, Error> {
         .transpose()
 }
 
-fn load_files(port: &'static str, cert_file: &Path, key_file: &Path) -> Result<ServerTls, Error> {
+pub fn load_files(
+    port: &'static str,
+    cert_file: &Path,
+    key_file: &Path,
+) -> Result<ServerTls, Error> {
     let renewed = Arc::new(RenewedCertificate::load(port, cert_file, key_file)?);
     let server =
         ServerConfig::builder().with_no_client_auth().with_cert_resolver(Arc::clone(&renewed) as _);
     Ok(ServerTls { server: serve_http1(server), renewed: Some(renewed), ca_file: None })
+}
+
+/// Whether the first certificate of a file is valid for a host name, an IP address or `*.DOMAIN`.
+pub fn covers(cert_file: &Path, name: &str) -> bool {
+    let Ok(leaf) = CertificateDer::from_pem_file(cert_file) else { return false };
+    let Ok(name) = ServerName::try_from(name.replace('*', "bucket")) else { return false };
+
+    ParsedCertificate::try_from(&leaf)
+        .is_ok_and(|parsed| verify_server_name(&parsed, &name).is_ok())
+}
+
+/// Whether the authority of a cluster has issued the first certificate of a file.
+pub fn is_of_cluster_authority(cert_file: &Path) -> bool {
+    let Ok(leaf) = CertificateDer::from_pem_file(cert_file) else { return false };
+    let Ok((_, leaf)) = parse_x509_certificate(&leaf) else { return false };
+
+    leaf.issuer().iter_common_name().any(|name| name.as_str() == Ok(authority::COMMON_NAME))
 }
 
 /// S3 clients use HTTP/1.1, and would not gain from HTTP/2.
