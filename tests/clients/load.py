@@ -2,12 +2,16 @@
 
 import concurrent.futures
 import contextlib
+import csv
 import functools
 import hashlib
+import http.client
 import itertools
 import os
+import pathlib
 import random
 import re
+import socket
 import subprocess
 import threading
 import time
@@ -23,6 +27,9 @@ SIZE_MAX = 64 * 1024
 # Enough objects to notice a lost one, and few enough to read all of them at the end.
 PAUSE_S = 0.05
 FAILURES_SHOWN = 20
+GETS_PER_PUT = 4
+PIECE_BYTES = 64 * 1024
+TIMEOUT_S = 30
 
 
 def connect(url, **more):
@@ -40,35 +47,144 @@ def answers(url):
         return False
 
 
+class Balancer:
+    """HAProxy with deploy/haproxy.cfg, and with the addresses of these nodes.
+
+    `switches` are the values of the file's `setenv` lines. `other` is the endpoint of another region, over TLS.
+    """
+
+    def __init__(self, haproxy, folder, nodes, other=None, **switches):
+        self.haproxy, self.folder, self.nodes, self.other = haproxy, folder, nodes, other
+        self.switches = {**switches, "OTHER_REGION": other.host.split(":")[0]} if other else switches
+        self.port, self.console_port, self.stats_port = free_port(), free_port(), free_port()
+        self.url = f"http://127.0.0.1:{self.port}"
+
+    def configuration(self):
+        with open(os.path.join(ROOT, "deploy", "haproxy.cfg"), encoding="utf-8") as file:
+            text = file.read()
+
+        def replace(pattern, replacement):
+            nonlocal text
+            text, count = re.subn(pattern, replacement, text, flags=re.MULTILINE)
+            assert count, f"haproxy.cfg has no {pattern}"
+
+        replace("^global$", f"global\n    stats socket 127.0.0.1:{self.stats_port} level user")
+        replace("bind :9000", f"bind 127.0.0.1:{self.port}")
+        replace("bind :8443", f"bind 127.0.0.1:{self.console_port}")
+        for name, value in self.switches.items():
+            replace(f"# setenv {name} .*", f"setenv {name} {value}")
+
+        for number, node in enumerate(self.nodes, 1):
+            s3, http_port = node.host.removeprefix("https://"), node.http.split(":")[-1]
+            replace(rf"10\.0\.0\.{number}:9000", f"{s3} port {http_port}")
+            replace(rf"10\.0\.0\.{number}:9002", f"127.0.0.1:{http_port}")
+        assert text.count("server node-") == len(self.nodes), "every server of haproxy.cfg needs a node"
+
+        if self.other:
+            port = self.other.host.split(":")[1]
+            replace(r"(server other \S+):443(.* ca-file) \S+", rf"\1:{port}\2 {self.other.ca_file}")
+        return text
+
+    @contextlib.contextmanager
+    def running(self):
+        path = os.path.join(self.folder, "haproxy.cfg")
+        with open(path, "w", encoding="utf-8") as file:
+            file.write(self.configuration())
+
+        with open(os.path.join(self.folder, "haproxy.log"), "w", encoding="utf-8") as log:
+            command = [self.haproxy, "-db", "-f", path]
+            proxy = subprocess.Popen(command, stdout=log, stderr=log, env={"PATH": os.environ["PATH"]})
+        try:
+            wait_until(lambda: proxy.poll() is not None or self.of_nodes("status"), "the load balancer")
+            assert proxy.poll() is None, pathlib.Path(log.name).read_text()
+            yield self
+        finally:
+            proxy.kill()
+            proxy.wait()
+
+    def of_nodes(self, column):
+        """A column of HAProxy's statistics, with a value for each node. Empty until HAProxy listens."""
+        try:
+            connection = socket.create_connection(("127.0.0.1", self.stats_port), timeout=TIMEOUT_S)
+        except ConnectionRefusedError:
+            return []
+
+        with connection, connection.makefile() as lines:
+            connection.sendall(b"show stat\n")
+            rows = list(csv.DictReader(lines))
+        return [row[column] for row in rows if row["# pxname"] == "nodes" and row["svname"].startswith("node-")]
+
+    def wait_for_nodes(self):
+        """Waits until every node has passed a health check and gets requests."""
+        wait_until(lambda: set(self.of_nodes("check_status")) == {"L7OK"}, "the health checks")
+        wait_until(lambda: set(self.of_nodes("status")) == {"UP"}, "nodes in service")
+
+    def wait_for_requests(self, count):
+        """Waits until every node has this many requests in progress."""
+        wait_until(lambda: set(self.of_nodes("scur")) == {str(count)}, f"{count} requests on each node")
+
+
 @contextlib.contextmanager
 def balanced(haproxy, folder, nodes, other=None):
-    """Runs HAProxy with deploy/haproxy.cfg, and with the addresses of these nodes. Gives its URL once it answers.
-    `other` is the endpoint of another region, over TLS."""
-    with open(os.path.join(ROOT, "deploy", "haproxy.cfg"), encoding="utf-8") as file:
-        lines = file.read().splitlines()
-    address, written, servers = f"127.0.0.1:{free_port()}", [], iter(nodes)
-    for line in lines:
-        if line.strip().startswith("bind "):
-            line = f"    bind {address}"
-        elif other and line.strip().startswith("# setenv OTHER_REGION "):
-            line = f"    setenv OTHER_REGION {other.host.split(':')[0]}"
-        elif other and line.strip().startswith("server other "):
-            line = re.sub(r"ca-file \S+", f"ca-file {other.ca_file}", line.replace(":443", f":{other.host.split(':')[1]}"))
-        elif line.strip().startswith("server node-"):
-            node = next(servers)
-            line = f"    server node-{node.number} {node.host} port {node.http.split(':')[-1]}"
-        written.append(line)
-    path = os.path.join(folder, "haproxy.cfg")
-    with open(path, "w", encoding="utf-8") as file:
-        file.write("\n".join(written) + "\n")
-    with open(os.path.join(folder, "haproxy.log"), "w", encoding="utf-8") as log:
-        proxy = subprocess.Popen([haproxy, "-db", "-f", path], stdout=log, stderr=log, env={"PATH": os.environ["PATH"]})
-    try:
-        wait_until(lambda: answers(f"http://{address}"), "the load balancer")
-        yield f"http://{address}"
-    finally:
-        proxy.kill()
-        proxy.wait()
+    """Runs a `Balancer`, and gives its URL once it answers."""
+    with Balancer(haproxy, folder, nodes, other).running() as balancer:
+        wait_until(lambda: answers(balancer.url), "the load balancer")
+        yield balancer.url
+
+
+class PlainClient:
+    """Sends presigned requests on one connection, and neither retries nor reconnects."""
+
+    def __init__(self, balancer, signer):
+        self.signer = signer
+        self.connection = http.client.HTTPConnection("127.0.0.1", balancer.port, timeout=TIMEOUT_S)
+        self.connection.connect()
+        self.connection.auto_open = False
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.connection.close()
+
+    def send(self, method, key, body=None, headers=None):
+        url = self.signer.generate_presigned_url(f"{method.lower()}_object", {"Bucket": BUCKET, "Key": key})
+        self.connection.request(method, "/" + url.split("/", 3)[3], body, headers or {})
+
+        response = self.connection.getresponse()
+        assert response.status == 200, f"{method} {key}: {response.status} {response.read()}"
+        return response
+
+    def upload_slowly(self, key, content, seconds):
+        headers = {"Content-Length": str(len(content))}
+        response = self.send("PUT", key, paced(content, seconds), headers)
+        assert response.headers["ETag"].strip('"') == hashlib.md5(content).hexdigest()
+
+    def download_slowly(self, key, content, seconds):
+        """Reads the beginning over this time, while the rest waits in the buffers on the way."""
+        # Otherwise the kernel would download the object ahead of this client.
+        self.connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 * 1024)
+
+        response = self.send("GET", key)
+        pieces = [response.read(len(piece)) for piece in paced(content[: 4 * PIECE_BYTES], seconds)]
+        is_intact = b"".join([*pieces, response.read()]) == content
+        assert is_intact, f"GET {key}: the body is incomplete or wrong"
+
+    def put_and_get_until(self, key, stop):
+        for count in itertools.count():
+            content = str(count).encode()
+            self.send("PUT", key, content).read()
+            for _ in range(GETS_PER_PUT):
+                assert self.send("GET", key).read() == content
+            if stop.is_set():
+                return
+
+
+def paced(content, seconds):
+    """Yields the content in pieces, evenly over this time."""
+    for start in range(0, len(content), PIECE_BYTES):
+        time.sleep(seconds * PIECE_BYTES / len(content))
+        yield content[start : start + PIECE_BYTES]
 
 
 @contextlib.contextmanager
