@@ -105,8 +105,8 @@ def test_release_tag_must_be_the_version(job):
     assert f"tag the commit as v{VERSION}" in refused.output
 
 
-def test_release_workflow_passes_actionlint(job):
-    job.run(job.tool("actionlint"), ROOT / ".github/workflows/release.yml")
+def test_release_workflows_pass_actionlint(job):
+    job.run(job.tool("actionlint"), *sorted((ROOT / ".github/workflows").glob("*.y*ml")))
 
 
 def test_release_compose_file_starts_a_healthy_server(job, tmp_path):
