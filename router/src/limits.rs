@@ -135,6 +135,8 @@ pub const BODY_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 pub const WRITE_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a stopping server waits for requests in flight.
 pub const DRAIN_MAX: Duration = Duration::from_secs(30);
+/// How long a stopping server behind a proxy still accepts requests, so that a health check can notice the stop.
+pub const PROXY_NOTICE: Duration = Duration::from_secs(2);
 /// The pause after a failed accept, which is most likely due to a lack of file descriptors.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 

@@ -74,7 +74,18 @@ impl Server {
                     }
                 }
             };
-            shutdown.run_until_cancelled(accept).await;
+            let stop = async {
+                shutdown.cancelled().await;
+                // A proxy cannot repeat a request that it has sent into a closing connection.
+                if connections.has_served_proxy() {
+                    tokio::time::sleep(limits::PROXY_NOTICE).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = stop => {}
+                _ = accept => {}
+            }
             drop(self.listener);
             if tokio::time::timeout(limits::DRAIN_MAX, connections.close_all()).await.is_err() {
                 tracing::warn!(

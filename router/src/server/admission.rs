@@ -25,6 +25,7 @@ pub struct OpenConnections {
     room: Arc<Semaphore>,
     open: Mutex<BTreeMap<u64, Arc<Activity>>>,
     admitted: AtomicU64,
+    has_served_proxy: Arc<AtomicBool>,
     since: Instant,
 }
 
@@ -35,6 +36,9 @@ pub struct Activity {
     /// The start of its last request, or of the connection, in milliseconds after `since`.
     last_ms: AtomicU64,
     was_used: AtomicBool,
+    is_of_proxy: AtomicBool,
+    /// Shared by the connections of a listener.
+    has_served_proxy: Arc<AtomicBool>,
     /// Closes the connection at once if it is idle, and else after its answer.
     pub closing: CancellationToken,
 }
@@ -54,6 +58,7 @@ impl OpenConnections {
             room: Arc::new(Semaphore::new(connections_max)),
             open: Mutex::default(),
             admitted: AtomicU64::new(0),
+            has_served_proxy: Arc::default(),
             since: Instant::now(),
         })
     }
@@ -73,11 +78,17 @@ impl OpenConnections {
             since: self.since,
             last_ms: AtomicU64::new(limits::ms(self.since.elapsed())),
             was_used: AtomicBool::new(false),
+            is_of_proxy: AtomicBool::new(false),
+            has_served_proxy: Arc::clone(&self.has_served_proxy),
             closing: CancellationToken::new(),
         });
         let number = self.admitted.fetch_add(1, Ordering::Relaxed);
         self.open.lock().insert(number, Arc::clone(&activity));
         Admission { activity, number, connections: Arc::clone(self), _permit: permit }
+    }
+
+    pub fn has_served_proxy(&self) -> bool {
+        self.has_served_proxy.load(Ordering::Relaxed)
     }
 
     /// Closes all connections, each after its answer, and waits for that.
@@ -107,6 +118,15 @@ impl Activity {
     pub fn note_request(&self) {
         self.last_ms.store(limits::ms(self.since.elapsed()), Ordering::Relaxed);
         self.was_used.store(true, Ordering::Relaxed);
+    }
+
+    pub fn note_proxy(&self) {
+        self.is_of_proxy.store(true, Ordering::Relaxed);
+        self.has_served_proxy.store(true, Ordering::Relaxed);
+    }
+
+    pub fn is_of_proxy(&self) -> bool {
+        self.is_of_proxy.load(Ordering::Relaxed)
     }
 
     fn last_use(&self) -> (bool, u64) {

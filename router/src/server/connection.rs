@@ -7,7 +7,7 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
@@ -22,7 +22,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::Service;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 use crate::host::ClientConnection;
 use crate::limits;
@@ -56,7 +56,7 @@ pub async fn serve<S>(
         is_flushed: true,
     };
     let activity = Arc::clone(&admission.activity);
-    let served = http1::Builder::new()
+    let mut served = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(idle_timeout)
         .max_headers(limits::HEADERS_MAX)
@@ -71,18 +71,25 @@ pub async fn serve<S>(
                 is_reused: AtomicBool::new(false),
             },
         );
-    let mut served = pin!(served);
     let ended = tokio::select! {
         biased;
-        ended = served.as_mut() => ended,
+        ended = &mut served => ended,
         () = admission.activity.closing.cancelled() => {
-            served.as_mut().graceful_shutdown();
-            served.await
+            Pin::new(&mut served).graceful_shutdown();
+            (&mut served).await
         }
     };
     if let Err(error) = ended {
         tracing::debug!(%error, "a connection ended early");
+    } else if admission.activity.is_of_proxy() {
+        wait_for_close(served.into_parts().io.into_inner()).await;
     }
+}
+
+/// Megabytes of a response can wait in socket buffers for a slow client, and a proxy may discard them when this
+/// process exits. A proxy closes its side once it has read everything. Other clients may keep theirs open.
+async fn wait_for_close(mut stream: impl AsyncRead + Unpin) {
+    let _closed = tokio::time::timeout(limits::DRAIN_MAX, stream.read_u8()).await;
 }
 
 /// The service as one connection uses it.
@@ -102,6 +109,11 @@ impl Service<Request<Incoming>> for ConnectionService {
 
     fn call(&self, mut request: Request<Incoming>) -> Self::Future {
         self.activity.note_request();
+        let is_first = !self.is_reused.load(Ordering::Relaxed);
+        if is_first && request.headers().contains_key("x-forwarded-for") {
+            self.activity.note_proxy();
+        }
+
         request.extensions_mut().insert(self.connection);
         let waits = request.headers().contains_key(EXPECT) && request.version() > Version::HTTP_10;
         self.owes_continue.store(waits && request.body().is_end_stream(), Ordering::Release);

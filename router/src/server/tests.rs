@@ -65,6 +65,25 @@ async fn headers_and_a_small_body_leave_in_one_segment() {
 }
 
 #[tokio::test]
+async fn a_stopping_server_serves_a_proxy_for_a_moment_and_waits_until_it_has_closed() {
+    let world = World::new().await;
+    let (address, stop, mut server) = start(&world, None).await;
+    let livez = "GET /livez HTTP/1.1\r\nhost: localhost\r\nx-forwarded-for: 192.0.2.1\r\n\r\n";
+    let mut proxy = TcpStream::connect(address).await.unwrap();
+    proxy.write_all(livez.as_bytes()).await.unwrap();
+    proxy.readable().await.unwrap();
+
+    stop.cancel();
+    tokio::time::sleep(limits::PROXY_NOTICE / 10).await;
+    proxy.write_all(livez.as_bytes()).await.unwrap();
+    assert_eq!(read_all(&mut proxy).await.matches("HTTP/1.1 200").count(), 2);
+
+    assert!(tokio::time::timeout(limits::PROXY_NOTICE / 10, &mut server).await.is_err());
+    drop(proxy);
+    tokio::time::timeout(limits::DRAIN_MAX / 2, server).await.unwrap().unwrap();
+}
+
+#[tokio::test]
 async fn ten_mebibytes_of_headers_are_refused() {
     let world = World::new().await;
     let (address, stop, server) = start(&world, None).await;
