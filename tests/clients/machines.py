@@ -29,9 +29,14 @@ def host_name(number):
 def own_control_groups():
     """This process's directories in the hierarchies with which systemd tracks its services."""
     root = Path("/sys/fs/cgroup")
-    mounts = {"name=systemd": root / "systemd", "": root if (root / "cgroup.controllers").exists() else root / "unified"}
+    mounts = {
+        "name=systemd": root / "systemd",
+        "": root if (root / "cgroup.controllers").exists() else root / "unified",
+    }
     memberships = (line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines())
-    return [mounts[name] / path.lstrip("/") for _, name, path in memberships if name in mounts and mounts[name].exists()]
+    return [
+        mounts[name] / path.lstrip("/") for _, name, path in memberships if name in mounts and mounts[name].exists()
+    ]
 
 
 def remove_control_group(group):

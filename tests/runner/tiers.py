@@ -34,6 +34,7 @@ SOAK_SUITES = [
     "test_lanes",
     "test_metadata_damage",
     "test_policies",
+    "test_setup",
 ]
 
 # The default tier leaves these packages to `--all`, because they add minutes to a first build.

@@ -82,7 +82,11 @@ impl ConfigFile {
 
 /// The variables of this shell are ignored, because the service does not have them.
 fn settings_of(text: &str) -> Result<Settings, Error> {
-    Config::of_text(text, Path::new(CONFIG_FILE))?.settle()
+    let mut config = Config::of_text(text, Path::new(CONFIG_FILE))?;
+
+    // The passphrase may be a credential that systemd shows to the running node alone.
+    config.backup = None;
+    config.settle()
 }
 
 /// Whether the file describes a node, and is not merely the example that the package has installed.
