@@ -43,9 +43,11 @@ data:
   # The cluster's default, if left out.
   storageClass: ""
 
-# A disk of each node for each name: a backend that stores objects. `hot: null` removes this one.
+# The volumes for objects. Each name is a tier of disk backends. `hot: null` removes this one.
 disks:
   hot:
+    # How many volumes of this size each node has in the tier.
+    count: 1
     size: 100Gi
     storageClass: ""
 
@@ -62,16 +64,49 @@ first:
 # A secret of the type kubernetes.io/tls with the certificate for S3 clients. Without it, S3 is plain HTTP.
 tlsSecret: ""
 
+# The Service for S3. Without an Ingress or `config.s3.public_url`, share links use its name.
 service:
   type: ClusterIP
   port: 9000
   annotations: {}
 
+# The Ingress for S3. The first host that is not a wildcard is the default of `config.s3.public_url`, with https
+# if `tls` covers it. For example:
+#
+#   ingress:
+#     enabled: true
+#     hosts: [s3.example.com]
+#     tls:
+#       - { secretName: s3-certificate, hosts: [s3.example.com] }
+ingress:
+  enabled: false
+  # The cluster's default, if left out.
+  className: ""
+  annotations: {}
+  hosts: []
+  tls: []
+
+# The web console. Its port also serves health checks and metrics, which need no credentials.
+console:
+  # For clients outside Kubernetes, also add their addresses to `networkPolicy.httpFrom`.
+  service:
+    type: ClusterIP
+    port: 9002
+    annotations: {}
+  # Like `ingress`, and the default of `config.http.public_url`. Without either, sign-in links use
+  # localhost:9002, for `kubectl port-forward`.
+  ingress:
+    enabled: false
+    className: ""
+    annotations: {}
+    hosts: []
+    tls: []
+
 # Who may connect, as in the `from` of a NetworkPolicy: an empty list is everybody. Nodes reach each other in any case.
 networkPolicy:
   enabled: true
   s3From: []
-  # Health checks and metrics: every pod of the Kubernetes cluster.
+  # The console, health checks and metrics: every pod of the Kubernetes cluster.
   httpFrom:
     - namespaceSelector: {}
 
@@ -94,8 +129,33 @@ resources:
 zoneSpread: ScheduleAnyway
 nodeSelector: {}
 tolerations: []
+# As in the specification of a pod. The pods are spread over machines and zones without it.
+affinity: {}
 priorityClassName: ""
 
 # One that may use the buckets behind the backends, where these need no keys.
 serviceAccountName: ""
 podAnnotations: {}
+
+# Labels for every resource and pod, except for the volume claims. They cannot replace the chart's own labels.
+commonLabels: {}
+# Labels for the pods. They replace `commonLabels`, but not the selector: app.kubernetes.io/name and
+# app.kubernetes.io/instance.
+podLabels: {}
+
+# The defaults of the security contexts meet the restricted Pod Security Standard. Each field that you set
+# replaces its default, and null removes it. The defaults of the pod:
+#
+#   runAsNonRoot: true
+#   runAsUser: 65532
+#   runAsGroup: 65532
+#   fsGroup: 65532
+#   fsGroupChangePolicy: OnRootMismatch
+#   seccompProfile: { type: RuntimeDefault }
+podSecurityContext: {}
+# The defaults of the container:
+#
+#   allowPrivilegeEscalation: false
+#   readOnlyRootFilesystem: true
+#   capabilities: { drop: [ALL] }
+securityContext: {}

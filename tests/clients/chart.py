@@ -5,8 +5,8 @@
 
 Needs no cluster. The chart is rendered with its defaults and with every value set. Each manifest must
 fit Kubernetes' schemas and the other manifests, and a node must accept its configuration. Values that
-cannot work must be refused with a message that names them. Every problem must raise one alert, and only for
-the cluster that has it.
+cannot work must be refused with a message that names them. An installation of a released chart must be
+upgradable. Every problem must raise one alert, and only for the cluster that has it.
 """
 
 import argparse
@@ -67,11 +67,22 @@ EVERYTHING = {
     "env": [{"name": "WARM_SECRET_KEY", "valueFrom": {"secretKeyRef": {"name": "warm", "key": "secret"}}}],
     "secrets": [{"name": "backup", "key": "passphrase"}, {"name": "google", "key": "account.json"}],
     "data": {"size": "50Gi", "storageClass": "fast"},
-    "disks": {"hot": {"size": "1Ti", "storageClass": "fast"}, "cold-1": {"size": "1.5Ti"}},
+    "disks": {"hot": {"count": 3, "size": "1Ti", "storageClass": "fast"}, "cold-1": {"size": "1.5Ti"}},
     "joinSecret": "token",
     "first": {"accessKey": "VTAQWERTYUIOPASDFGHJ", "existingSecret": "first"},
     "tlsSecret": "certificate",
     "service": {"type": "LoadBalancer", "port": 443, "annotations": {"example.com/balancer": "internal"}},
+    "ingress": {
+        "enabled": True, "className": "public", "annotations": {"example.com/body-size": "0"},
+        "hosts": ["*.s3.example.com", "s3.example.com"], "tls": [{"secretName": "certificate", "hosts": ["s3.example.com"]}],
+    },
+    "console": {
+        "service": {"type": "NodePort", "port": 8443, "annotations": {"example.com/balancer": "office"}},
+        "ingress": {
+            "enabled": True, "className": "office", "annotations": {"example.com/body-size": "8m"},
+            "hosts": ["storage.example.com"], "tls": [{"secretName": "console", "hosts": ["storage.example.com"]}],
+        },
+    },
     "networkPolicy": {"enabled": True, "s3From": [{"ipBlock": {"cidr": "10.0.0.0/8"}}], "httpFrom": [{"podSelector": {}}]},
     "monitoring": {"enabled": True, "labels": {"release": "prometheus"}, "tlsConfig": {"serverName": "s3.example.com"}},
     "resources": {"requests": {"cpu": 2, "memory": "4Gi"}, "limits": {"memory": "4Gi"}},
@@ -81,7 +92,39 @@ EVERYTHING = {
     "priorityClassName": "storage",
     "serviceAccountName": "vaultaire",
     "podAnnotations": {"example.com/owner": "storage"},
+    "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {
+        "nodeSelectorTerms": [{"matchExpressions": [{"key": "storage", "operator": "Exists"}]}],
+    }}},
+    # Some of these would break a selector if they replaced the chart's labels.
+    "commonLabels": {"team": "storage", "tier": "1", "app.kubernetes.io/name": "other", "app.kubernetes.io/component": "storage"},
+    "podLabels": {"tier": "2", "app.kubernetes.io/instance": "other"},
+    "podSecurityContext": {"runAsUser": 1000, "runAsGroup": None, "seccompProfile": {"type": "Localhost", "localhostProfile": "s3.json"}},
+    "securityContext": {"readOnlyRootFilesystem": False},
 }
+
+SERVICE_URL, FORWARDED_URL = "http://photos-vaultaire.storage.svc:9000", "http://localhost:9002"
+
+
+def ingress(*hosts, **more):
+    return {"enabled": True, "hosts": list(hosts), **more}
+
+
+# Values, and the public URLs of S3 and of the console that follow from them.
+PUBLIC_URLS = [
+    ({}, SERVICE_URL, FORWARDED_URL),
+    ({"tlsSecret": "certificate", "service": {"port": 8443}}, "https://photos-vaultaire.storage.svc:8443", FORWARDED_URL),
+    ({"config": {"http": EVERYTHING["config"]["http"]}, "console": {"service": {"port": 443}}}, SERVICE_URL, "https://localhost:9002"),
+    ({"ingress": ingress("s3.example.com", enabled=False)}, SERVICE_URL, FORWARDED_URL),
+    ({"ingress": ingress("*.example.com")}, SERVICE_URL, FORWARDED_URL),
+    ({"ingress": ingress("a.example.com", "b.example.com", tls=[{"hosts": ["b.example.com"]}])}, "http://a.example.com", FORWARDED_URL),
+    ({"ingress": ingress("s3.example.com", tls=[{"hosts": ["*.example.com"]}])}, "https://s3.example.com", FORWARDED_URL),
+    ({"console": {"ingress": ingress("ui.example.com", tls=[{"secretName": "any"}])}}, SERVICE_URL, "https://ui.example.com"),
+    (EVERYTHING, "https://s3.example.com", "https://storage.example.com"),
+    (
+        EVERYTHING | {"config": {"write_to": ["hot"], "s3": {"public_url": "http://a.test"}, "http": {"public_url": "http://b.test"}}},
+        "http://a.test", "http://b.test",
+    ),
+]
 
 # Values that are refused, and what the message must say.
 REFUSED = [
@@ -91,6 +134,14 @@ REFUSED = [
     ({"disks": {"hot": {"size": "plenty"}}}, ["/disks/hot/size"]),
     ({"disks": {"Hot_1": {"size": "1Ti"}}}, ["Hot_1"]),
     ({"disks": {"cold": {"size": "1Ti"}}}, ["config.write_to", "cold, hot"]),
+    ({"disks": {"hot": {"count": 0}}}, ["/disks/hot/count"]),
+    ({"data": {"count": 2}}, ["/data", "count"]),
+    ({"disks": {"hot": {"count": 2}, "hot-2": {"size": "1Ti"}}}, ["disks.hot.count", "disks.hot-2"]),
+    ({"ingress": ingress()}, ["ingress.hosts"]),
+    ({"ingress": ingress("https://s3.example.com")}, ["/ingress/hosts/0"]),
+    ({"console": {"ingress": ingress()}}, ["console.ingress.hosts"]),
+    ({"ingress": ingress("example.com"), "console": {"ingress": ingress("example.com")}}, ["console.ingress.hosts", "example.com"]),
+    ({"podLabels": {"tier": 1}}, ["/podLabels/tier"]),
     ({"first": {"accessKey": "VTAQWERTYUIOPASDFGHJ"}}, ["first.existingSecret"]),
     ({"first": {"accessKey": "minioadmin", "existingSecret": "first"}}, ["first.accessKey", "minioadmin"]),
     ({"first": {"accessKey": "admin", "existingSecret": "first"}}, ["first.accessKey", "admin"]),
@@ -173,6 +224,7 @@ class Rendered:
         self.nodes = self.only("StatefulSet")
         self.pod = self.nodes["spec"]["template"]
         self.container = self.pod["spec"]["containers"][0]
+        self.config = tomllib.loads(self.only("ConfigMap")["data"]["vaultaire.toml"])
 
     def all(self, kind):
         return [manifest for manifest in self.manifests if manifest["kind"] == kind]
@@ -250,13 +302,84 @@ def check_references(rendered):
 
 def check_schemes(rendered):
     """Checks that probes and Prometheus use TLS exactly if the HTTP port of a node does."""
-    config = tomllib.loads(rendered.only("ConfigMap")["data"]["vaultaire.toml"])
-    scheme = "https" if "tls" in config["http"] else "http"
+    scheme = "https" if "tls" in rendered.config["http"] else "http"
 
     for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
         check(rendered.container[probe]["httpGet"]["scheme"] == scheme.upper(), f"the {probe} does not use {scheme}")
     for monitor in rendered.all("ServiceMonitor"):
         check(monitor["spec"]["endpoints"][0]["scheme"] == scheme, f"Prometheus does not use {scheme}")
+
+
+def check_ingresses(rendered):
+    """Checks that the hosts of EVERYTHING lead through a Service to the right port of a node."""
+    services = {service["metadata"]["name"]: service["spec"]["ports"] for service in rendered.all("Service")}
+    routes = {}
+    for rule in (rule for one in rendered.all("Ingress") for rule in one["spec"]["rules"]):
+        backend = rule["http"]["paths"][0]["backend"]["service"]
+        routes[rule["host"]] = [port["targetPort"] for port in services[backend["name"]] if port["name"] == backend["port"]["name"]]
+    check(routes == {"*.s3.example.com": ["s3"], "s3.example.com": ["s3"], "storage.example.com": ["http"]}, f"the routes are {routes}")
+
+
+def check_labels(rendered):
+    """Checks where the labels of EVERYTHING appear, and which ones take precedence."""
+    selector = {"app.kubernetes.io/name": "vaultaire", "app.kubernetes.io/instance": RELEASE}
+    check(rendered.nodes["spec"]["selector"] == {"matchLabels": selector}, "labels have changed the selector")
+    for manifest in rendered.manifests:
+        labels = manifest["metadata"]["labels"]
+        check(is_selected(selector | {"team": "storage", "tier": "1"}, labels), f"a {manifest['kind']} has the labels {labels}")
+    labels = rendered.pod["metadata"]["labels"]
+    check(is_selected(selector | {"team": "storage", "tier": "2"}, labels), f"the pods have the labels {labels}")
+    claims = rendered.nodes["spec"]["volumeClaimTemplates"]
+    check(all(list(claim["metadata"]) == ["name"] for claim in claims), "the claims have metadata that no upgrade could change")
+
+
+def check_security_contexts(rendered):
+    """Checks that each field of EVERYTHING replaces or removes its default, and leaves the others."""
+    pod, container = rendered.pod["spec"]["securityContext"], rendered.container["securityContext"]
+    expected = {"runAsNonRoot": True, "runAsUser": 1000, "fsGroup": 65532, "fsGroupChangePolicy": "OnRootMismatch"}
+    check(pod == expected | {"seccompProfile": EVERYTHING["podSecurityContext"]["seccompProfile"]}, f"the pod has {pod}")
+    expected = {"allowPrivilegeEscalation": False, "readOnlyRootFilesystem": False, "capabilities": {"drop": ["ALL"]}}
+    check(container == expected, f"the container has {container}")
+
+
+def check_disks(rendered):
+    """Checks that each volume of EVERYTHING is a path of its tier, and has that tier's size."""
+    sizes = {
+        claim["metadata"]["name"]: claim["spec"]["resources"]["requests"]["storage"]
+        for claim in rendered.nodes["spec"]["volumeClaimTemplates"]
+    }
+    volumes = {f"{mount['mountPath']}/objects": mount["name"] for mount in rendered.container["volumeMounts"]}
+    backends = rendered.config["backends"]
+    found = [(volumes[path], sizes[volumes[path]]) for path in (*backends["hot"]["paths"], backends["cold-1"]["path"])]
+    expected = [("disk-hot", "1Ti"), ("disk-hot-2", "1Ti"), ("disk-hot-3", "1Ti"), ("disk-cold-1", "1.5Ti")]
+    check(found == expected, f"the disks are {found}")
+
+
+def check_public_urls(chart):
+    for values, s3, console in PUBLIC_URLS:
+        rendered = Rendered(chart, values)
+        found = rendered.config["s3"]["public_url"], rendered.config["http"]["public_url"]
+        check(found == (s3, console), f"with {values}, the public URLs are {found}")
+        check(f"S3 is at {s3}" in rendered.notes and f"console is at {console}\n" in rendered.notes, rendered.notes)
+        check(("port-forward" in rendered.notes) == ("localhost" in console), rendered.notes)
+
+
+def check_upgrades(chart):
+    """With `--reuse-values`, Helm replaces the defaults of the new chart by those of the installed one."""
+    released = yaml.safe_load(read(os.path.join(HERE, "chart_released.yaml")))
+    with tempfile.TemporaryDirectory() as folder:
+        shutil.copytree(CHART, folder, dirs_exist_ok=True)
+        with open(os.path.join(folder, "values.yaml"), "w", encoding="utf-8") as file:
+            yaml.safe_dump(released["defaults"], file)
+        reusing = helm.Chart.load(folder)
+
+    for installation in released["installations"]:
+        values = installation["values"]
+        rendered = Rendered(chart, values)
+        for field, former in installation["immutable"].items():
+            check(rendered.nodes["spec"][field] == former, f"with {values}, an upgrade changes {field}")
+        check(Rendered(reusing, values).manifests == rendered.manifests, f"with {values}, --reuse-values loses a default")
+    check(Rendered(reusing, EVERYTHING).manifests == Rendered(chart, EVERYTHING).manifests, "--reuse-values ignores a new value")
 
 
 def check_monitoring(rendered):
@@ -437,6 +560,12 @@ def main():
         check_config(rendered, binary, known, zone)
         print(f"{len(rendered.manifests)} manifests are right", flush=True)
     check_every_value_counts(chart, rendered, chart.values)
+    check_ingresses(rendered)
+    check_labels(rendered)
+    check_security_contexts(rendered)
+    check_disks(rendered)
+    check_public_urls(chart)
+    check_upgrades(chart)
     check_memory_variable(chart)
     check_monitoring(rendered)
     check_alerts(options.promtool)

@@ -1,3 +1,8 @@
+{{/*
+`helm upgrade --reuse-values` renders these templates with the defaults of the installed chart. A value that a
+released chart lacks can therefore be missing, and needs its default in the templates.
+*/}}
+
 {{/* The name of everything in a release. Longer suffixes still fit into the 63 characters of a label. */}}
 {{- define "vaultaire.name" -}}
 {{- $name := ternary .Release.Name (printf "%s-vaultaire" .Release.Name) (contains "vaultaire" .Release.Name) -}}
@@ -10,11 +15,53 @@ app.kubernetes.io/name: vaultaire
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
+{{/* Combines a list of maps. The last map that has a key supplies its whole value, and null removes the key. */}}
+{{- define "vaultaire.overlay" -}}
+{{- $result := dict -}}
+{{- range . -}}
+{{- range $key, $value := . -}}
+{{- $_ := set $result $key $value -}}
+{{- if kindIs "invalid" $value }}{{ $_ := unset $result $key }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- toYaml $result -}}
+{{- end -}}
+
 {{- define "vaultaire.labels" -}}
-{{ include "vaultaire.selector" . }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+{{- $release := dict
+  "app.kubernetes.io/version" .Chart.AppVersion
+  "app.kubernetes.io/managed-by" .Release.Service
+  "helm.sh/chart" (printf "%s-%s" .Chart.Name .Chart.Version)
+-}}
+{{- include "vaultaire.overlay" (list .Values.commonLabels $release (include "vaultaire.selector" . | fromYaml)) -}}
+{{- end -}}
+
+{{/* Takes a list of the root context and of further labels. */}}
+{{- define "vaultaire.labelsWith" -}}
+{{- include "vaultaire.overlay" (list (include "vaultaire.labels" (first .) | fromYaml) (last .)) -}}
+{{- end -}}
+
+{{/* Without the version of the chart, which would restart the nodes for nothing. */}}
+{{- define "vaultaire.podLabels" -}}
+{{- include "vaultaire.overlay" (list .Values.commonLabels .Values.podLabels (include "vaultaire.selector" . | fromYaml)) -}}
+{{- end -}}
+
+{{/* Without `fsGroupChangePolicy`, the kubelet would change the owner of every object at each start. */}}
+{{- define "vaultaire.podSecurityContext" -}}
+{{- $defaults := dict
+  "runAsNonRoot" true
+  "runAsUser" 65532
+  "runAsGroup" 65532
+  "fsGroup" 65532
+  "fsGroupChangePolicy" "OnRootMismatch"
+  "seccompProfile" (dict "type" "RuntimeDefault")
+-}}
+{{- include "vaultaire.overlay" (list $defaults .Values.podSecurityContext) -}}
+{{- end -}}
+
+{{- define "vaultaire.securityContext" -}}
+{{- $defaults := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
+{{- include "vaultaire.overlay" (list $defaults .Values.securityContext) -}}
 {{- end -}}
 
 {{- define "vaultaire.joinSecret" -}}
@@ -24,6 +71,68 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{/* `config.http.tls` applies to the whole HTTP port, including health checks and metrics. */}}
 {{- define "vaultaire.httpScheme" -}}
 {{- if dig "http" "tls" "" .Values.config -}}https{{- else -}}http{{- end -}}
+{{- end -}}
+
+{{- define "vaultaire.consolePort" -}}
+{{- dig "service" "port" 9002 (.Values.console | default dict) -}}
+{{- end -}}
+
+{{/* The URL of the first host of an enabled Ingress that is not a wildcard, or nothing. */}}
+{{- define "vaultaire.ingressUrl" -}}
+{{- $host := "" -}}
+{{- range ternary .hosts list (not (empty .enabled)) -}}
+{{- if not (or $host (hasPrefix "*" .)) }}{{ $host = . }}{{ end -}}
+{{- end -}}
+{{- $scheme := "http" -}}
+{{- range .tls -}}
+{{- if or (not .hosts) (has $host .hosts) (has (regexReplaceAll "^[^.]+" $host "*") .hosts) }}{{ $scheme = "https" }}{{ end -}}
+{{- end -}}
+{{- if $host }}{{ $scheme }}://{{ $host }}{{ end -}}
+{{- end -}}
+
+{{- define "vaultaire.s3ServiceUrl" -}}
+{{- if or .Values.tlsSecret (dig "s3" "tls" "" .Values.config) -}}https{{- else -}}http{{- end -}}
+://{{ include "vaultaire.name" . }}.{{ .Release.Namespace }}.svc:{{ .Values.service.port }}
+{{- end -}}
+
+{{/* Without public URLs, a node would name its own pod in share links and console links. */}}
+{{- define "vaultaire.s3Url" -}}
+{{- coalesce
+  (dig "s3" "public_url" "" .Values.config)
+  (include "vaultaire.ingressUrl" (.Values.ingress | default dict))
+  (include "vaultaire.s3ServiceUrl" .)
+-}}
+{{- end -}}
+
+{{- define "vaultaire.consoleUrl" -}}
+{{- coalesce
+  (dig "http" "public_url" "" .Values.config)
+  (include "vaultaire.ingressUrl" (dig "ingress" dict (.Values.console | default dict)))
+  (include "vaultaire.forwardedConsoleUrl" .)
+-}}
+{{- end -}}
+
+{{/* The console's address through `kubectl port-forward`. */}}
+{{- define "vaultaire.forwardedConsoleUrl" -}}
+{{ include "vaultaire.httpScheme" . }}://localhost:9002
+{{- end -}}
+
+{{/*
+The object volumes of a node, as JSON: a list of `name` and `disk`, which is the key in `disks`. The first volume
+of a disk has no number, so that it keeps its claim when `count` is raised.
+*/}}
+{{- define "vaultaire.volumes" -}}
+{{- $volumes := list -}}
+{{- range $disk, $claim := .Values.disks -}}
+{{- range until (int ($claim.count | default 1)) -}}
+{{- $name := ternary $disk (printf "%s-%d" $disk (add1 .)) (eq . 0) -}}
+{{- if and (ne $name $disk) (hasKey $.Values.disks $name) -}}
+{{- fail (printf "disks.%s.count needs the volume name %s, which disks.%s has too: rename one of the disks" $disk $name $name) -}}
+{{- end -}}
+{{- $volumes = append $volumes (dict "name" $name "disk" $disk) -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $volumes -}}
 {{- end -}}
 
 {{/*
@@ -46,8 +155,8 @@ the program refuses. Strings, numbers and lists of them are written alike in JSO
 {{- $name := include "vaultaire.name" . -}}
 {{- $config := dict
   "data_dir" "/var/lib/vaultaire/node"
-  "s3" (dict "addr" "0.0.0.0:9000")
-  "http" (dict "addr" "0.0.0.0:9002")
+  "s3" (dict "addr" "0.0.0.0:9000" "public_url" (include "vaultaire.s3Url" .))
+  "http" (dict "addr" "0.0.0.0:9002" "public_url" (include "vaultaire.consoleUrl" .))
   "peer" (dict
     "addr" "0.0.0.0:9003"
     "join" (printf "%s-join.%s.svc:9003" $name .Release.Namespace)
@@ -55,7 +164,12 @@ the program refuses. Strings, numbers and lists of them are written alike in JSO
   "backends" dict
 -}}
 {{- range $disk, $_ := .Values.disks -}}
-{{- $_ := set $config.backends $disk (dict "kind" "disk" "path" (printf "/disks/%s/objects" $disk)) -}}
+{{- $paths := list -}}
+{{- range include "vaultaire.volumes" $ | fromJsonArray -}}
+{{- if eq .disk $disk }}{{ $paths = append $paths (printf "/disks/%s/objects" .name) }}{{ end -}}
+{{- end -}}
+{{- $location := ternary (dict "path" (first $paths)) (dict "paths" $paths) (eq (len $paths) 1) -}}
+{{- $_ := set $config.backends $disk (set $location "kind" "disk") -}}
 {{- end -}}
 {{- with .Values.first -}}
 {{- if ne (empty .accessKey) (empty .existingSecret) -}}

@@ -3,11 +3,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ include "vaultaire.name" . }}
-  labels:
-    {{- include "vaultaire.labels" . | nindent 4 }}
-    {{- with .Values.monitoring.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  labels: {{- include "vaultaire.labelsWith" (list . .Values.monitoring.labels) | nindent 4 }}
 spec:
   # The alerts ask for the job `vaultaire`, whatever the release is called.
   jobLabel: app.kubernetes.io/name
@@ -30,10 +26,6 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ include "vaultaire.name" . }}
-  labels:
-    {{- include "vaultaire.labels" . | nindent 4 }}
-    {{- with .Values.monitoring.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  labels: {{- include "vaultaire.labelsWith" (list . .Values.monitoring.labels) | nindent 4 }}
 spec: {{- .Files.Get "alerts.yml" | trim | nindent 2 }}
 {{- end }}

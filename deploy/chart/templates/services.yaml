@@ -1,4 +1,5 @@
 {{- $name := include "vaultaire.name" . -}}
+{{- $console := dig "service" dict (.Values.console | default dict) -}}
 # S3, for clients.
 apiVersion: v1
 kind: Service
@@ -16,14 +17,29 @@ spec:
       port: {{ .Values.service.port }}
       targetPort: s3
 ---
+# The console. Any node accepts any session.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-console
+  labels: {{- include "vaultaire.labelsWith" (list . (dict "app.kubernetes.io/component" "console")) | nindent 4 }}
+  {{- with $console.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ $console.type | default "ClusterIP" }}
+  selector: {{- include "vaultaire.selector" . | nindent 4 }}
+  ports:
+    - name: console
+      port: {{ include "vaultaire.consolePort" . }}
+      targetPort: http
+---
 # Gives each node a name of its own, also while it is not ready: without the others it would never be.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-nodes
-  labels:
-    {{- include "vaultaire.labels" . | nindent 4 }}
-    app.kubernetes.io/component: nodes
+  labels: {{- include "vaultaire.labelsWith" (list . (dict "app.kubernetes.io/component" "nodes")) | nindent 4 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

@@ -1,4 +1,5 @@
 {{- $name := include "vaultaire.name" . -}}
+{{- $volumes := include "vaultaire.volumes" . | fromJsonArray -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -13,8 +14,7 @@ spec:
     matchLabels: {{- include "vaultaire.selector" . | nindent 6 }}
   template:
     metadata:
-      # Without the version of the chart, which would restart the nodes for nothing.
-      labels: {{- include "vaultaire.selector" . | nindent 8 }}
+      labels: {{- include "vaultaire.podLabels" . | nindent 8 }}
       annotations:
         # Restarts the nodes one after another when the configuration changes.
         checksum/config: {{ include "vaultaire.config" . | sha256sum }}
@@ -40,6 +40,9 @@ spec:
       {{- with .Values.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
+      {{- with .Values.affinity }}
+      affinity: {{- toYaml . | nindent 8 }}
+      {{- end }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -56,15 +59,7 @@ spec:
             matchLabels: {{- include "vaultaire.selector" . | nindent 14 }}
       # The wait before SIGTERM, and the time that requests under way may take after it.
       terminationGracePeriodSeconds: 90
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        # Otherwise the owner of every object is set anew at each start.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
+      securityContext: {{- include "vaultaire.podSecurityContext" . | nindent 8 }}
       containers:
         - name: vaultaire
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
@@ -136,11 +131,7 @@ spec:
               # Until everybody knows that this pod is ending, requests still arrive and are served.
               sleep:
                 seconds: 10
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
+          securityContext: {{- include "vaultaire.securityContext" . | nindent 12 }}
           {{- with .Values.resources }}
           resources: {{- toYaml . | nindent 12 }}
           {{- end }}
@@ -150,9 +141,9 @@ spec:
               readOnly: true
             - name: data
               mountPath: /var/lib/vaultaire
-            {{- range $disk, $_ := .Values.disks }}
-            - name: disk-{{ $disk }}
-              mountPath: /disks/{{ $disk }}
+            {{- range $volumes }}
+            - name: disk-{{ .name }}
+              mountPath: /disks/{{ .name }}
             {{- end }}
             - name: temporary
               mountPath: /tmp
@@ -196,8 +187,9 @@ spec:
         # What does not fit into memory while the node learns from the access log.
         - name: temporary
           emptyDir: {}
+  # Kubernetes refuses any change to these, so they have no labels.
   volumeClaimTemplates:
     {{- include "vaultaire.claim" (list "data" .Values.data) | nindent 4 }}
-    {{- range $disk, $claim := .Values.disks }}
-    {{- include "vaultaire.claim" (list (printf "disk-%s" $disk) $claim) | nindent 4 }}
+    {{- range $volumes }}
+    {{- include "vaultaire.claim" (list (printf "disk-%s" .name) (get $.Values.disks .disk)) | nindent 4 }}
     {{- end }}
