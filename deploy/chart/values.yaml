@@ -144,7 +144,8 @@ commonLabels: {}
 podLabels: {}
 
 # The defaults of the security contexts meet the restricted Pod Security Standard. Each field that you set
-# replaces its default, and null removes it. The defaults of the pod:
+# replaces its default, and "" removes it. So does null, but Helm 3 drops a null in an upgrade with
+# `--reuse-values`. The defaults of the pod:
 #
 #   runAsNonRoot: true
 #   runAsUser: 65532

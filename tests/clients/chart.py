@@ -98,7 +98,9 @@ EVERYTHING = {
     # Some of these would break a selector if they replaced the chart's labels.
     "commonLabels": {"team": "storage", "tier": "1", "app.kubernetes.io/name": "other", "app.kubernetes.io/component": "storage"},
     "podLabels": {"tier": "2", "app.kubernetes.io/instance": "other"},
-    "podSecurityContext": {"runAsUser": 1000, "runAsGroup": None, "seccompProfile": {"type": "Localhost", "localhostProfile": "s3.json"}},
+    "podSecurityContext": {
+        "runAsUser": 1000680000, "runAsGroup": None, "fsGroup": "", "seccompProfile": {"type": "Localhost", "localhostProfile": "s3.json"},
+    },
     "securityContext": {"readOnlyRootFilesystem": False},
 }
 
@@ -336,7 +338,7 @@ def check_labels(rendered):
 def check_security_contexts(rendered):
     """Checks that each field of EVERYTHING replaces or removes its default, and leaves the others."""
     pod, container = rendered.pod["spec"]["securityContext"], rendered.container["securityContext"]
-    expected = {"runAsNonRoot": True, "runAsUser": 1000, "fsGroup": 65532, "fsGroupChangePolicy": "OnRootMismatch"}
+    expected = {"runAsNonRoot": True, "runAsUser": 1000680000, "fsGroupChangePolicy": "OnRootMismatch"}
     check(pod == expected | {"seccompProfile": EVERYTHING["podSecurityContext"]["seccompProfile"]}, f"the pod has {pod}")
     expected = {"allowPrivilegeEscalation": False, "readOnlyRootFilesystem": False, "capabilities": {"drop": ["ALL"]}}
     check(container == expected, f"the container has {container}")
@@ -380,6 +382,8 @@ def check_upgrades(chart):
             check(rendered.nodes["spec"][field] == former, f"with {values}, an upgrade changes {field}")
         check(Rendered(reusing, values).manifests == rendered.manifests, f"with {values}, --reuse-values loses a default")
     check(Rendered(reusing, EVERYTHING).manifests == Rendered(chart, EVERYTHING).manifests, "--reuse-values ignores a new value")
+    # The reused defaults lack a removed disk, so Helm passes its null on to the templates.
+    check(Rendered(chart, {"disks": {"removed": None}}).manifests == Rendered(chart, None).manifests, "a removed disk has an effect")
 
 
 def check_monitoring(rendered):

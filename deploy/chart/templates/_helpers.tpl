@@ -15,14 +15,11 @@ app.kubernetes.io/name: vaultaire
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
-{{/* Combines a list of maps. The last map that has a key supplies its whole value, and null removes the key. */}}
+{{/* Combines a list of maps. The last map that has a key supplies its whole value. */}}
 {{- define "vaultaire.overlay" -}}
 {{- $result := dict -}}
 {{- range . -}}
-{{- range $key, $value := . -}}
-{{- $_ := set $result $key $value -}}
-{{- if kindIs "invalid" $value }}{{ $_ := unset $result $key }}{{ end -}}
-{{- end -}}
+{{- range $key, $value := . }}{{ $_ := set $result $key $value }}{{ end -}}
 {{- end -}}
 {{- toYaml $result -}}
 {{- end -}}
@@ -46,6 +43,15 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- include "vaultaire.overlay" (list .Values.commonLabels .Values.podLabels (include "vaultaire.selector" . | fromYaml)) -}}
 {{- end -}}
 
+{{/* An overlay in which "" or null removes a field. Helm 3 drops a null in an upgrade with `--reuse-values`. */}}
+{{- define "vaultaire.securityFields" -}}
+{{- $fields := include "vaultaire.overlay" . | fromYaml -}}
+{{- range $key, $value := $fields -}}
+{{- if has (toJson $value) (list `""` "null") }}{{ $_ := unset $fields $key }}{{ end -}}
+{{- end -}}
+{{- toYaml $fields -}}
+{{- end -}}
+
 {{/* Without `fsGroupChangePolicy`, the kubelet would change the owner of every object at each start. */}}
 {{- define "vaultaire.podSecurityContext" -}}
 {{- $defaults := dict
@@ -56,12 +62,12 @@ app.kubernetes.io/instance: {{ .Release.Name }}
   "fsGroupChangePolicy" "OnRootMismatch"
   "seccompProfile" (dict "type" "RuntimeDefault")
 -}}
-{{- include "vaultaire.overlay" (list $defaults .Values.podSecurityContext) -}}
+{{- include "vaultaire.securityFields" (list $defaults .Values.podSecurityContext) -}}
 {{- end -}}
 
 {{- define "vaultaire.securityContext" -}}
 {{- $defaults := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
-{{- include "vaultaire.overlay" (list $defaults .Values.securityContext) -}}
+{{- include "vaultaire.securityFields" (list $defaults .Values.securityContext) -}}
 {{- end -}}
 
 {{- define "vaultaire.joinSecret" -}}
@@ -119,14 +125,14 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 
 {{/*
 The object volumes of a node, as JSON: a list of `name` and `disk`, which is the key in `disks`. The first volume
-of a disk has no number, so that it keeps its claim when `count` is raised.
+of a disk has no number, so that it keeps its claim when `count` is raised. With `--reuse-values`, a removed disk is null.
 */}}
 {{- define "vaultaire.volumes" -}}
 {{- $volumes := list -}}
 {{- range $disk, $claim := .Values.disks -}}
-{{- range until (int ($claim.count | default 1)) -}}
+{{- range until (ternary 0 (int (dig "count" 1 ($claim | default dict))) (empty $claim)) -}}
 {{- $name := ternary $disk (printf "%s-%d" $disk (add1 .)) (eq . 0) -}}
-{{- if and (ne $name $disk) (hasKey $.Values.disks $name) -}}
+{{- if and (ne $name $disk) (get $.Values.disks $name) -}}
 {{- fail (printf "disks.%s.count needs the volume name %s, which disks.%s has too: rename one of the disks" $disk $name $name) -}}
 {{- end -}}
 {{- $volumes = append $volumes (dict "name" $name "disk" $disk) -}}
@@ -163,12 +169,12 @@ the program refuses. Strings, numbers and lists of them are written alike in JSO
     "join_token_file" "join/token")
   "backends" dict
 -}}
-{{- range $disk, $_ := .Values.disks -}}
-{{- $paths := list -}}
-{{- range include "vaultaire.volumes" $ | fromJsonArray -}}
-{{- if eq .disk $disk }}{{ $paths = append $paths (printf "/disks/%s/objects" .name) }}{{ end -}}
+{{- $paths := dict -}}
+{{- range include "vaultaire.volumes" . | fromJsonArray -}}
+{{- $_ := set $paths .disk (append (dig .disk list $paths) (printf "/disks/%s/objects" .name)) -}}
 {{- end -}}
-{{- $location := ternary (dict "path" (first $paths)) (dict "paths" $paths) (eq (len $paths) 1) -}}
+{{- range $disk, $list := $paths -}}
+{{- $location := ternary (dict "path" (first $list)) (dict "paths" $list) (eq (len $list) 1) -}}
 {{- $_ := set $config.backends $disk (set $location "kind" "disk") -}}
 {{- end -}}
 {{- with .Values.first -}}
