@@ -25,6 +25,7 @@ VAULT, MC = "vault=2.0.1", "minio-client=2025.08.13.08.35.41"
 ACTIONLINT = "actionlint=1.7.12"
 COMPOSE = "docker-compose=5.5.1"
 GO = "go-nocgo=1.26.3"
+KUBERNETES = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "kubernetes-helm=4.2.0", "etcd=3.4.16"]
 
 
 def cache_dir():
@@ -270,6 +271,11 @@ def actionlint(fallback_dir):
 def compose(fallback_dir):
     """The path of Docker Compose, which validates files without a Docker engine."""
     return os.path.join(from_conda_forge(fallback_dir, "docker-compose", COMPOSE), "bin", "docker-compose")
+
+
+def kubernetes(fallback_dir):
+    """The folder of the Kubernetes control plane, kubectl and Helm."""
+    return from_conda_forge(fallback_dir, "kube-apiserver", *KUBERNETES)
 
 
 def packaging_tools():

@@ -72,7 +72,11 @@ INSTALLERS: dict[str, Callable[[], object]] = {
     "go": lambda: tools.go(BUILD_DIR),
     "fault-tools": lambda: _raise_if(tools.fault_tools()),
     "namespaces": lambda: _raise_if(tools.refused_namespaces()),
+    "kubernetes": lambda: tools.kubernetes(BUILD_DIR),
 }
+
+# Only tests with the mark `soak` use these tools, so `--all` does not install them.
+SOAK_TOOLS = {"kubernetes"}
 
 # The tool of each client lane that needs more than `clients-python`.
 LANE_TOOLS = {

@@ -31,6 +31,7 @@ SOAK_SUITES = [
     "test_campaigns",
     "test_cases",
     "test_health",
+    "test_kubernetes",
     "test_lanes",
     "test_metadata_damage",
     "test_policies",
@@ -118,7 +119,8 @@ def everything(session: Session) -> None:
     if not _cheap_checks(session):
         return
 
-    installing = session.start("install tools", lambda: installs.install(session, installs.INSTALLERS))
+    tools = [name for name in installs.INSTALLERS if name not in installs.SOAK_TOOLS]
+    installing = session.start("install tools", lambda: installs.install(session, tools))
     if not _lint_and_build(session):
         return
 

@@ -1,0 +1,1 @@
+"""A Kubernetes cluster for the tests of the Helm chart: a real control plane, and one simulated machine."""
