@@ -81,6 +81,7 @@ def test_setup_makes_a_cluster_of_three_tls_nodes_in_seven_commands(network, pac
     before = two.run(SNAPSHOT)
     wrong = join[:-1] + ("1" if join.endswith("0") else "0")
     assert "token" in two.refusal(wrong.replace("HOST", two.name).replace("DIR", "/mnt/disk1"))
+    assert "does not lead to this" in two.refusal(join.replace("HOST", three.name).replace("DIR", "/mnt/disk1"))
     assert two.run(SNAPSHOT) == before
 
     for machine in (two, three):
@@ -103,6 +104,8 @@ def test_setup_makes_a_cluster_of_three_tls_nodes_in_seven_commands(network, pac
     assert "already answers" in three.refusal("vaultaire setup")
     assert "already answers" in three.refusal("vaultaire cluster init")
 
+    assert "quorum" in two.refusal(f"touch {CONFIG_FILE}; vaultaire setup")
+
     three.run("mv /mnt/disk1/away /mnt/disk1/vaultaire")
     token = one.run(f"vaultaire cluster token --replace {three.name}")
     three.run(f"vaultaire setup --member {one.name} --token-file -", stdin=token)
@@ -119,11 +122,14 @@ def test_setup_of_one_node_can_be_repeated_extended_and_restored(network, packag
     setup = f"vaultaire setup --name {machine.name} --disk /mnt/disk1 --disk /mnt/disk2"
 
     machine.run("mkdir -p /srv/full/vaultaire /srv/closed/disk; touch /srv/full/vaultaire/mine; chmod 700 /srv/closed")
+    machine.run("mkdir /srv/unmounted; echo '/dev/absent /srv/unmounted ext4 noauto' > /etc/fstab")
     before = machine.run(SNAPSHOT)
     for command, cause in [
         ("vaultaire setup", "--name"),
         (f"{setup} --disk /mnt/absent", "not a directory"),
         (f"{setup} --disk /mnt/disk1/", "twice"),
+        (f"{setup} --disk /srv/unmounted", "not mounted"),
+        (f"{setup} --data-dir /srv/unmounted/metadata", "not mounted"),
         (f"{setup} --disk /tmp", "hides /tmp"),
         (f"{setup} --disk /srv/full", "mine"),
         (f"{setup} --disk /srv/closed/disk", "cannot enter"),
@@ -146,6 +152,12 @@ def test_setup_of_one_node_can_be_repeated_extended_and_restored(network, packag
     process = machine.run("systemctl show --property MainPID vaultaire")
     assert "secret_key" not in machine.json(setup)
     assert "already set up" in machine.refusal(f"{setup} --port 7000")
+
+    machine.run(f"cp {CONFIG_FILE} /srv/valid.toml")
+    for edit, cause in [("s/0.0.0.0:9000/192.0.2.1:9000/", "cannot listen"), ("$ a unknown = 1", "unknown")]:
+        assert cause in machine.refusal(f"sed '{edit}' /srv/valid.toml > {CONFIG_FILE}; vaultaire setup")
+        machine.run("vaultaire bucket list")
+    machine.run(f"cp /srv/valid.toml {CONFIG_FILE}")
     assert machine.run("systemctl show --property MainPID vaultaire") == process
 
     # The unit does not know a disk that was added by hand.
@@ -192,12 +204,21 @@ def test_setup_takes_a_certificate_and_adds_a_disk(network, package):
 
     assert f"not valid for {machine.name}" in machine.refusal(setup)
     assert machine.json(f"{setup} --public-name s3.example.test")["ca_file"] is None
-    machine.run("vaultaire setup --disk /mnt/disk3")
+    machine.run(f"chgrp vaultaire {CONFIG_FILE}; chmod 640 {CONFIG_FILE}; vaultaire setup --disk /mnt/disk3")
+    assert machine.run(f"stat --format '%G %a' {CONFIG_FILE}") == "vaultaire 640\n"
 
     resolve = "--resolve s3.example.test:7000:127.0.0.1"
     machine.run(f"curl --silent --fail --cacert /srv/cert.pem {resolve} https://s3.example.test:7000/readyz")
     paths = [backend["path"] for backend in machine.json("vaultaire backend list")["backends"]]
     assert paths == ["/mnt/disk1/vaultaire", "/mnt/disk3/vaultaire"]
+
+    machine.run("systemctl stop vaultaire; umount /mnt/disk3")
+    assert "mount its disk" in machine.attempt("vaultaire setup").stderr
+    assert machine.run("ls /mnt/disk3") == ""
+
+    # The first node of a cluster knows no peer, and must not create a second cluster after the loss of everything.
+    machine.run("systemctl stop vaultaire; rm -r /mnt/disk1/* /mnt/disk2/*")
+    assert "set up before" in machine.refusal("vaultaire setup")
 
 
 @pytest.mark.soak

@@ -32,7 +32,13 @@ pub fn config_or_installed(given: Option<PathBuf>) -> Result<PathBuf, Error> {
 
 /// The data directory of the installed node. `None` also if its configuration cannot be read.
 pub fn data_dir() -> Option<PathBuf> {
-    Config::read(&config_file()?).ok()?.data_dir
+    let file = config_file()?;
+    let text = std::fs::read_to_string(&file).ok()?;
+
+    // The node keeps running while an operator's edit has left an error elsewhere in the file.
+    let in_line = |line: &str| Config::of_text(line, &file).ok()?.data_dir;
+    Config::of_text(&text, &file)
+        .map_or_else(|_| text.lines().find_map(in_line), |all| all.data_dir)
 }
 
 /// The data directory for a command that names none. A running node is preferred to a stopped one, and the node of

@@ -10,4 +10,4 @@ pub mod self_join;
 pub mod preflight;
 pub mod account;
 pub mod systemd;
-mod program;
+pub mod program;

@@ -7,6 +7,8 @@
 mod options;
 mod config_file;
 mod certificate;
+mod directories;
+mod service;
 mod plan;
 mod apply;
 mod summary;

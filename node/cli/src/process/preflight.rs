@@ -1,6 +1,6 @@
 //! Finds what would stop the start of a node, without starting it.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
@@ -72,11 +72,9 @@ fn missing_folder(named: &NamedBackend, data_dir: &Path) -> Option<String> {
     }
 }
 
-/// Describes each address on which a stopped node could not listen now.
+/// Describes each address on which the node could not listen now.
 pub fn unavailable_addresses(settings: &Settings) -> Vec<String> {
-    if identity::is_held(&settings.data_dir) || identity::is_closed(&settings.data_dir) {
-        return Vec::new();
-    }
+    let may_run = identity::is_held(&settings.data_dir) || identity::is_closed(&settings.data_dir);
 
     let mut addresses = vec![
         ("s3.addr", settings.s3_addr),
@@ -86,7 +84,9 @@ pub fn unavailable_addresses(settings: &Settings) -> Vec<String> {
     addresses.extend(settings.peer.iter().map(|peer| ("peer.addr", peer.addr)));
 
     let describe = |(key, address)| {
-        let error = TcpListener::bind(address).err()?;
+        // A running node uses its ports itself.
+        let is_relevant = |error: &io::Error| !may_run || error.kind() != ErrorKind::AddrInUse;
+        let error = TcpListener::bind(address).err().filter(is_relevant)?;
         Some(format!("the node cannot listen on {address} ({key}): {error}"))
     };
     addresses.into_iter().filter_map(describe).collect()

@@ -1,7 +1,7 @@
 //! Makes the changes of a plan. The join comes first, because it is the only step that a wrong argument can still fail.
 
 use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
 use vaultaire_cluster::data_dir::files::{self, Readers};
@@ -12,7 +12,8 @@ use vaultaire_cluster::peer::token::Token;
 use vaultaire_proto::row::NodeRole;
 use vaultaire_runtime::config::settings::Settings;
 
-use super::plan::{Membership, Plan, Service};
+use super::plan::{Membership, Plan};
+use super::service::Service;
 use crate::applied;
 use crate::installation::CONFIG_FILE;
 use crate::process::account::Account;
@@ -107,7 +108,8 @@ fn write_config(plan: &Plan) -> Result<(), Error> {
             files::write(Path::new(FORMER_CONFIG_FILE), former.as_bytes(), Readers::Owner)?;
             write_public(file, &plan.config.text)?;
         }
-        Some(_) | None => write_public(file, &plan.config.text)?,
+        Some(_) => rewrite(file, &plan.config.text)?,
+        None => write_public(file, &plan.config.text)?,
     }
 
     applied::record(format!("write {CONFIG_FILE}"));
@@ -123,6 +125,19 @@ fn give_directory(directory: &Path, account: &Account) -> Result<(), Error> {
     fs::set_permissions(directory, Permissions::from_mode(0o700))
         .map_err(|source| Error::file("protect", directory, source))?;
     account.take(directory)
+}
+
+/// Keeps the owner and the mode that an operator has given the file, and follows a link to it.
+fn rewrite(file: &Path, text: &str) -> Result<(), Error> {
+    let fail = |source| Error::file("write", file, source);
+    let target = file.canonicalize().map_err(fail)?;
+    let former = target.metadata().map_err(fail)?;
+
+    let draft = target.with_extension("draft");
+    files::write(&draft, text.as_bytes(), Readers::Owner)?;
+    chown(&draft, Some(former.uid()), Some(former.gid())).map_err(fail)?;
+    fs::set_permissions(&draft, former.permissions()).map_err(fail)?;
+    files::rename(&draft, &target)
 }
 
 fn write_public(file: &Path, text: &str) -> Result<(), Error> {

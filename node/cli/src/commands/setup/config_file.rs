@@ -85,7 +85,8 @@ fn settings_of(text: &str) -> Result<Settings, Error> {
     let mut config = Config::of_text(text, Path::new(CONFIG_FILE))?;
 
     // The passphrase may be a credential that systemd shows to the running node alone.
-    config.backup = None;
+    let is_credential = |file: &PathBuf| file.starts_with("/run/credentials");
+    config.backup.take_if(|backup| backup.passphrase_file.as_ref().is_some_and(is_credential));
     config.settle()
 }
 

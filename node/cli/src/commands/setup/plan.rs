@@ -1,10 +1,11 @@
 //! Decides what `vaultaire setup` has to do, and makes all checks that are possible without a change.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rustix::process::geteuid;
-use vaultaire_cluster::data_dir::discovery::Announcement;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
 use vaultaire_cluster::data_dir::identity::{self, DataDirState};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::authority::Authority;
@@ -13,10 +14,14 @@ use vaultaire_runtime::config::settings::Settings;
 
 use super::certificate::Certificate;
 use super::config_file::ConfigFile;
-use super::options::Options;
+use super::directories;
+use super::options::{Options, host_of};
+use super::service::Service;
 use crate::installation::CONFIG_FILE;
 use crate::process::account::{Account, SERVICE_USER};
 use crate::process::{membership, preflight, systemd};
+
+const OWN_CONNECTION_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub struct Plan {
@@ -45,15 +50,6 @@ pub enum Membership {
     },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Service {
-    LeaveStopped,
-    Start,
-    /// The node runs with a former configuration.
-    Restart,
-    LeaveRunning,
-}
-
 impl Plan {
     pub async fn new(options: &Options) -> Result<Self, Error> {
         if !geteuid().is_root() {
@@ -66,12 +62,11 @@ impl Plan {
         let account = Account::of_service();
 
         let mut warnings = preflight::check_disks(&settings)?;
-        warnings.extend(shared_file_systems(options));
-        let all_directories = preflight::written_directories(&settings);
-        check_directories(&all_directories, account.as_ref())?;
+        let state = identity::state(&settings.data_dir)?;
+        let directories =
+            directories::to_give(options, &settings, state, account.as_ref(), &mut warnings)?;
         check_addresses(&settings)?;
 
-        let state = identity::state(&settings.data_dir)?;
         let authority =
             Authority::open(&settings.data_dir)?.filter(|_| state != DataDirState::Unused);
         let membership = choose_membership(options, &config, &settings, state).await?;
@@ -80,24 +75,21 @@ impl Plan {
             preflight::ensure_readable(&settings, account)?;
         }
 
-        let drop_in = systemd::drop_in(&settings.data_dir, &all_directories);
+        let drop_in =
+            systemd::drop_in(&settings.data_dir, &preflight::written_directories(&settings));
         let present = std::fs::read_to_string(systemd::DROP_IN).ok();
         let drop_in = (present.as_ref() != Some(&drop_in)).then_some(drop_in);
 
-        let needs_owner = |directory: &PathBuf| {
-            let is_owned = account.as_ref().is_some_and(|account| account.owns(directory));
-            if *directory == settings.data_dir {
-                return !is_owned || state != DataDirState::Started;
-            }
-
-            // The directory above is missing if the disk is not mounted.
-            let above = directory.parent().unwrap_or(directory);
-            !is_owned && (above.exists() || settings.data_dir.starts_with(above))
-        };
-        let directories = Vec::from_iter(all_directories.into_iter().filter(needs_owner));
-
         let has_changes = config.is_changed() || drop_in.is_some() || !directories.is_empty();
-        let service = choose_service(options, &settings.data_dir, has_changes)?;
+        let service = Service::choose(options, &settings.data_dir, has_changes).await?;
+
+        if options.member.is_some() && state == DataDirState::Started && service == Service::Start {
+            warnings.push(format!(
+                "the token is not used, because {} belongs to the cluster already. If this node was \
+                 removed, repeat the command with --data-dir and a new directory",
+                settings.data_dir.display()
+            ));
+        }
 
         Ok(Self {
             config,
@@ -146,70 +138,14 @@ impl Plan {
     }
 }
 
-fn check_directories(directories: &[PathBuf], account: Option<&Account>) -> Result<(), Error> {
-    for directory in directories {
-        systemd::ensure_usable(directory)?;
-        ensure_empty_or_ours(directory)?;
-
-        let above = directory.ancestors().skip(1).find(|above| above.exists());
-        let is_closed = |above: &&Path| {
-            !above.starts_with(systemd::STATE_DIRECTORY)
-                && account.is_some_and(|account| account.cannot_enter(above))
-        };
-        if let Some(above) = above.filter(is_closed) {
-            return Err(Error::Unmet(format!(
-                "the user {SERVICE_USER} cannot enter {}: allow that with `chmod o+x` on it and on \
-                 the directories above it",
-                above.display()
-            )));
-        }
-    }
-    Ok(())
-}
-
-/// The directory gets a new owner, which must not happen to the files of another program.
-fn ensure_empty_or_ours(directory: &Path) -> Result<(), Error> {
-    let is_ours =
-        ["identity.json", identity::LOCK].iter().any(|name| directory.join(name).exists())
-            || Account::of_service().is_some_and(|account| account.owns(directory));
-    let Ok(entries) = std::fs::read_dir(directory) else { return Ok(()) };
-
-    match entries.flatten().find(|entry| entry.file_name() != "lost+found") {
-        Some(entry) if !is_ours => Err(Error::Usage(format!(
-            "{} contains {:?}, which does not belong to a node: choose an empty directory",
-            directory.display(),
-            entry.file_name()
-        ))),
-        Some(_) | None => Ok(()),
-    }
-}
-
 fn check_addresses(settings: &Settings) -> Result<(), Error> {
     match preflight::unavailable_addresses(settings).first() {
         Some(why) => Err(Error::Unmet(format!(
-            "{why}. Stop the program that uses the port, or choose other ports with --port"
+            "{why}. Stop the program that uses the port, or choose other ports: with --port for a \
+             new node, and otherwise in {CONFIG_FILE}"
         ))),
         None => Ok(()),
     }
-}
-
-/// Warns about disks that are probably not mounted.
-fn shared_file_systems(options: &Options) -> Vec<String> {
-    let device = |path: &Path| path.metadata().ok().map(|found| found.dev());
-
-    let mut seen = vec![Path::new("/")];
-    let mut warnings = Vec::new();
-    for disk in &options.disks {
-        if let Some(other) = seen.iter().find(|other| device(other) == device(disk)) {
-            warnings.push(format!(
-                "{} is on the same file system as {}; check that its disk is mounted",
-                disk.display(),
-                other.display()
-            ));
-        }
-        seen.push(disk);
-    }
-    warnings
 }
 
 async fn choose_membership(
@@ -228,12 +164,54 @@ async fn choose_membership(
 
     match join {
         _ if state != DataDirState::Unused || options.for_restore => Ok(Membership::Keep),
-        Some((member, token)) => Ok(Membership::Join { member, token }),
+        Some((member, token)) => {
+            ensure_own_name(settings).await?;
+            Ok(Membership::Join { member, token })
+        }
         None => {
             membership::ensure_no_cluster(settings).await?;
+            ensure_first_setup(config, settings)?;
+            ensure_own_name(settings).await?;
             Ok(Membership::CreateCluster)
         }
     }
+}
+
+/// A node that has lost its metadata and its disks may know no peer to ask. But an earlier run has left the drop-in file.
+fn ensure_first_setup(config: &ConfigFile, settings: &Settings) -> Result<(), Error> {
+    if config.is_new || !Path::new(systemd::DROP_IN).exists() {
+        return Ok(());
+    }
+
+    Err(Error::Unmet(format!(
+        "this node was set up before, but {} has no metadata, so no new cluster was created. Mount \
+         its disk, or join with --member and a token from `vaultaire cluster token --replace {}`, or \
+         run `vaultaire cluster restore`. For a new cluster, delete {} first",
+        settings.data_dir.display(),
+        settings.node_name,
+        systemd::DROP_IN
+    )))
+}
+
+/// A cluster would admit a node under the name of another machine, and then never reach it.
+async fn ensure_own_name(settings: &Settings) -> Result<(), Error> {
+    let Some(peer) = &settings.peer else { return Ok(()) };
+
+    // Behind NAT, no interface has the address, but a connection to it may come back.
+    let is_local = TcpListener::bind((host_of(&peer.advertise), 0)).await.is_ok();
+    let comes_back = async {
+        let listener = TcpListener::bind(peer.addr).await?;
+        tokio::try_join!(TcpStream::connect(&peer.advertise), listener.accept())
+    };
+    if is_local || matches!(timeout(OWN_CONNECTION_MAX, comes_back).await, Ok(Ok(_))) {
+        return Ok(());
+    }
+
+    Err(Error::Usage(format!(
+        "{} does not lead to this machine: give this machine's name with --name. If only other \
+         machines can reach it by that name, add the name to /etc/hosts with a local address",
+        peer.advertise
+    )))
 }
 
 fn ensure_same_cluster(token: &Token, settings: &Settings) -> Result<(), Error> {
@@ -254,27 +232,4 @@ fn ensure_same_cluster(token: &Token, settings: &Settings) -> Result<(), Error> 
          `systemctl stop vaultaire`, empty {}, and repeat the command",
         shown.join(" and ")
     )))
-}
-
-fn choose_service(options: &Options, data_dir: &Path, has_changes: bool) -> Result<Service, Error> {
-    let is_running = identity::is_held(data_dir);
-    if options.for_restore && is_running {
-        let why = "the node runs: stop it with `systemctl stop vaultaire` before a restore";
-        return Err(Error::Unmet(why.to_owned()));
-    }
-
-    // An operator may have edited a file, or an earlier run may have been interrupted.
-    let modified = |file: &str| Path::new(file).metadata().and_then(|found| found.modified()).ok();
-    let is_outdated =
-        modified(CONFIG_FILE).max(modified(systemd::DROP_IN)) > Announcement::written_at(data_dir);
-
-    Ok(if options.for_restore {
-        Service::LeaveStopped
-    } else if !is_running {
-        Service::Start
-    } else if has_changes || is_outdated {
-        Service::Restart
-    } else {
-        Service::LeaveRunning
-    })
 }
