@@ -267,6 +267,36 @@ def test_the_log_is_kept_for_a_cloud_that_hangs(site):
     node.assert_serves(objects)
 
 
+def test_a_cloud_that_was_rolled_back_gets_a_backup_without_a_gap(site):
+    cloud, section = site.minio()
+    node = site.one_node(disks=1, sections=section)
+    secret = save_secret(site, node)
+    node.fill("cold")
+    node.cli("tier", "move", f"s3://{BUCKET}/cold", "--prefix", "--to", "cold", "--wait")
+
+    def cloud_increments():
+        return {one["Key"] for one in cloud.list_objects_v2(Bucket="cold", Prefix="l/").get("Contents", [])}
+
+    wait_until(cloud_increments, "a cloud backup")
+    snapshot = cloud_increments()
+    objects = node.fill("rolled-back")
+    node.back_up()
+    lost = cloud_increments() - snapshot
+    assert lost
+    for key in lost:
+        cloud.delete_object(Bucket="cold", Key=key)
+
+    objects |= node.fill("later")
+    node.back_up()
+    node.lose_metadata()
+    for kind in "bl":
+        shutil.rmtree(node.disks[0] / "blobs" / kind)
+
+    assert node.restore(*secret, "--take-over", "cold")["objects"]["salvaged"] == 0
+    node.start()
+    node.assert_serves(objects)
+
+
 def test_no_restore_runs_beside_a_live_cluster(site):
     node = site.three_nodes()[2]
     node.back_up()

@@ -220,7 +220,6 @@ def test_a_cloud_without_its_section_is_a_problem(mounted_site):
 def test_a_cloud_that_was_emptied_while_the_node_was_stopped_is_a_problem(mounted_site):
     store, section = mounted_site.minio()
     node = mounted_site.one_node(disks=1, sections=section)
-    node.cli("backup", "cloud", "on")
     node.put("photo", 2 * MIB)
     node.cli("tier", "move", f"s3://{BUCKET}/photo", "--to", "cold", "--wait")
     eventually(lambda: node.blob_files(2 * MIB), lambda files: not files, "the deletion of the move's source")

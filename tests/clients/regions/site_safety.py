@@ -300,7 +300,8 @@ def migrated_name(case):
 def writes_of_a_lost_third_site(case):
     """A returning site takes no clients while another has writes of an unreachable site that it lacks itself."""
     eu, us, ap = sites = joined(case, "eu", "us", "ap", shards=1)
-    # Without mirroring, no comparison ends the wait.
+    # Only the other bucket is compared, which must not end the wait.
+    eu.s3.create_bucket(Bucket="compared")
     eu.cli("site", "bucket", BUCKET, "--expiration", "off")
     put(eu, "early", b"x")
     settled(*sites)
@@ -318,7 +319,15 @@ def writes_of_a_lost_third_site(case):
     stays_unready(eu, "has received from ap")
     becomes_ready(us)
 
-    us.cli("site", "remove", "ap", "--force")
+    def agreed_ms():
+        directions = eu.cli("site", "status")["directions"]
+        return max(one["agreed_at_ms"] or 0 for one in directions if (one["from"], one["to"]) == ("eu", "us"))
+
+    returned_ms = time.time() * 1000
+    eventually(lambda: agreed_ms() > returned_ms, "a comparison")
+    stays_unready(eu, "has received from ap")
+
+    eu.cli("site", "remove", "ap", "--force")
     becomes_ready(eu)
     equal(keys(eu), ["early", "late"], "the objects when eu is ready")
 

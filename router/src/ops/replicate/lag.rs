@@ -10,6 +10,7 @@ use vaultaire_proto::row::link::{Link, LinkProgress, Links};
 use vaultaire_proto::row::replication::{RecoveryPointNote, Remote, recovery_points};
 use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::site::membership::SiteView;
+use vaultaire_proto::site::problem::Problem;
 use vaultaire_proto::{BucketId, Consistency, TimeMs, shard_commands};
 
 use super::notes::Sender;
@@ -19,6 +20,12 @@ use crate::sites;
 
 pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, Error> {
     let catalog = &*ctx.catalog;
+
+    // The sites are read before the links: a removal is marked until the passes of its links have begun.
+    let sites = sites::members(catalog).await?;
+    let awaits_passes =
+        sites.entries.iter().any(|entry| entry.local.problem == Some(Problem::Forwarding));
+
     let asked = shard_commands::shards(catalog)
         .map(|shard| queries::links(catalog, Consistency::Linearizable, shard, None));
     let of_shards = try_join_all(asked).await?;
@@ -27,7 +34,6 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
 
     let status = queries::cluster_status(catalog, Consistency::Stale).await?;
 
-    let sites = sites::members(catalog).await?;
     let notes = queries::recovery_point_notes(catalog, Consistency::Stale).await?;
     let received = received_from_third_sites(caller, &sites, &notes);
 
@@ -57,7 +63,7 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
                     is_refilling: false,
                     problem: String::new(),
                     failed_ms: None,
-                    is_resynchronizing: false,
+                    is_resynchronizing: awaits_passes,
                     received: received.get(&link.bucket).cloned().unwrap_or_default(),
                 });
 

@@ -70,13 +70,13 @@ pub async fn store(
     (cluster, generation): (ClusterId, u32),
     bytes: Bytes,
     now: TimeMs,
-) -> Result<(), Error> {
+) -> Result<BackendKey, Error> {
     let key = BackendKey::parse(&format!("{}{generation}/{}", prefix(cluster), now.0))
         .map_err(|invalid| Error::engine("stored changes", invalid))?;
     let size_bytes = u64::try_from(bytes.len()).ok();
     let body = one_chunk_stream(bytes);
     backend.put(&key, &BlobAttributes::default(), size_bytes, body).await?;
-    Ok(())
+    Ok(key)
 }
 
 /// Reads an incremental backup. `None`: it is corrupt or missing, so a retry is useless.

@@ -47,6 +47,8 @@ pub struct Scrubber {
     samples: Samples,
     /// The backends whose pass was requested on this node, which completes it even if it is not the leader.
     requested: BTreeSet<BackendId>,
+    /// The clouds for which this process has begun a pass.
+    listed_clouds: BTreeSet<BackendId>,
     throttles: BTreeMap<BackendId, Arc<Throttle>>,
     failures: WorkerFailures,
 }
@@ -58,6 +60,7 @@ impl Scrubber {
             file: PassFile::open(data_dir),
             samples: Samples::new(RECHECK_BYTES_PER_SECOND),
             requested: BTreeSet::new(),
+            listed_clouds: BTreeSet::new(),
             throttles: BTreeMap::new(),
             failures: WorkerFailures::default(),
         }
@@ -93,6 +96,11 @@ impl Scrubber {
 
         let mut due = Vec::new();
         for backend in ours {
+            // While the node was stopped, a store may have lost data, or a requested pass may have been interrupted.
+            if !backend.kind().is_of_node() && self.listed_clouds.insert(backend.id()) {
+                self.file.restart(backend.id(), now);
+            }
+
             if self.every.is_zero() && !self.file.is_rechecking(backend.id()) {
                 continue;
             }

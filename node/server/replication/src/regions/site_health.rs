@@ -140,7 +140,7 @@ pub async fn missing_data(
     problems: &[Problem],
 ) -> Result<Option<String>, Error> {
     let find = |code| problems.iter().find(|problem| problem.code == code).map(Problem::line);
-    if let Some(why) = find(Code::ObjectsUnavailable) {
+    if let Some(why) = find(Code::ObjectsUnavailable).or_else(|| find(Code::KeyUnusable)) {
         return Ok(Some(why));
     }
 

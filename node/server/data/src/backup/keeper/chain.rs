@@ -10,7 +10,7 @@ use vaultaire_cluster::journal::handle::Journal;
 use vaultaire_cluster::runtime::executor::blocking;
 use vaultaire_cluster::tables::pinned::LogPin;
 use vaultaire_proto::wire::v1::{GroupChanges, HistoryPoint, StoredChanges};
-use vaultaire_proto::{CatalogError, TimeMs};
+use vaultaire_proto::{BackendKey, CatalogError, TimeMs};
 use vaultaire_storage::backend::Backend;
 
 use super::plan::Plan;
@@ -30,6 +30,8 @@ pub struct Chain {
     pub label: ChainLabel,
     /// The newest full backup. A chain without one cannot be restored.
     pub full: Option<StoredObject>,
+    /// The newest incremental backup.
+    pub last_increment: Option<BackendKey>,
     /// The size of the incremental backups since that full backup.
     pub changes_bytes: u64,
     end: Points,
@@ -69,6 +71,7 @@ impl Chain {
                 settings: fingerprint(source, plan),
             },
             full: None,
+            last_increment: increments.last().map(|object| object.key.clone()),
             changes_bytes: 0,
             end: Vec::new(),
             pins: Vec::new(),
@@ -80,11 +83,6 @@ impl Chain {
             chain.resume(full, &increments, plan).await?;
         }
         Ok(chain)
-    }
-
-    /// Whether the backend has had no backup since the chain was opened.
-    pub fn is_first_on_backend(&self) -> bool {
-        self.last_name == TimeMs(0)
     }
 
     /// Moves the chain's end to the present without storing the entries in between. A full backup must follow.
@@ -163,6 +161,7 @@ impl Chain {
         let name = self.next_name();
 
         self.full = Some(stored::store(&self.source, &self.backend, options, name).await?);
+        self.last_increment = None;
         self.changes_bytes = 0;
         Ok(())
     }
@@ -188,8 +187,9 @@ impl Chain {
 
             let name = self.next_name();
             let cluster = &self.source.cluster;
-            changes::store(&self.backend, (cluster.cluster, cluster.generation), bytes, name)
-                .await?;
+            let stored =
+                changes::store(&self.backend, (cluster.cluster, cluster.generation), bytes, name);
+            self.last_increment = Some(stored.await?);
             self.changes_bytes += size_bytes;
             self.advance(end, plan);
         }

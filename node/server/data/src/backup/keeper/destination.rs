@@ -12,7 +12,6 @@ use vaultaire_cluster::runtime::executor::{Executor, blocking};
 use vaultaire_proto::TimeMs;
 use vaultaire_router::targets::BackendSelector;
 use vaultaire_runtime::config::gc::millis;
-use vaultaire_storage::backend::Backend;
 use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::error::Class;
 
@@ -128,7 +127,7 @@ impl Destination {
             let mut chain = match self.chain.take().filter(|chain| chain.label.settings == settings)
             {
                 Some(chain) => chain,
-                None => self.open_chain(backend, plan).await?,
+                None => Chain::open(&self.source, backend, plan).await?,
             };
             chain.backend = Arc::clone(backend);
 
@@ -139,16 +138,6 @@ impl Destination {
             }
         }
         Err(Error::Unmet("the log was purged during the full backup".to_owned()))
-    }
-
-    async fn open_chain(&self, backend: &Arc<dyn Backend>, plan: &Plan) -> Result<Chain, Error> {
-        let chain = Chain::open(&self.source, backend, plan).await?;
-
-        // Unless backups are new in this cloud, someone has deleted them, and may have deleted blobs too.
-        if plan.disk.is_none() && chain.is_first_on_backend() {
-            self.targets.damaged.request_scrub(backend.id());
-        }
-        Ok(chain)
     }
 
     /// Returns whether the chain can still be continued.
@@ -241,7 +230,7 @@ impl Destination {
     /// Returns whether the chain can still be continued.
     async fn store_changes(&mut self, chain: &mut Chain, plan: &Plan) -> Result<bool, Error> {
         let began = (Instant::now(), self.log_bytes());
-        if !has_full(chain).await? {
+        if !has_both_ends(chain).await? {
             // If the backup was deleted from the backend, blobs may have been deleted too.
             if chain.full.is_some() {
                 self.targets.damaged.request_scrub(chain.backend.id());
@@ -327,14 +316,19 @@ impl Failures {
     }
 }
 
-/// Whether the full backup still exists. An evacuation, an operator or a provider's lifecycle rule may have removed it.
-async fn has_full(chain: &Chain) -> Result<bool, Error> {
+/// Whether the full backup and the last increment still exist. An evacuation, an operator, a provider's lifecycle rule
+/// or the rollback of a store may have removed them.
+async fn has_both_ends(chain: &Chain) -> Result<bool, Error> {
     let Some(full) = &chain.full else { return Ok(false) };
-    match chain.backend.head(&full.key).await {
-        Ok(_) => Ok(true),
-        Err(error) if error.class() == Class::Missing => Ok(false),
-        Err(error) => Err(error.into()),
+
+    for key in [&full.key].into_iter().chain(&chain.last_increment) {
+        match chain.backend.head(key).await {
+            Ok(_) => {}
+            Err(error) if error.class() == Class::Missing => return Ok(false),
+            Err(error) => return Err(error.into()),
+        }
     }
+    Ok(true)
 }
 
 /// Marks the mirror files on a disk as ended. The journal no longer writes there, so none may claim to be complete.

@@ -71,6 +71,8 @@ pub struct Sender {
     pub lagging: Vec<Lagging>,
     /// The sender's recovery points for the writes of third sites.
     pub received: Vec<(BucketName, ReceivedWrites)>,
+    /// The sender has writes of a third site that this region lacks. `unknown` describes them.
+    pub has_missed_writes: bool,
 }
 
 impl Sender {
@@ -331,7 +333,7 @@ impl State {
 
         // A backlog with a problem, such as that of a restored region, is not due to the outage.
         let has_backlog = sender.lagging.iter().any(|one| one.problem.is_empty());
-        was_unreachable && were_clients_there && has_backlog
+        was_unreachable && were_clients_there && (has_backlog || sender.has_missed_writes)
     }
 
     /// Ends the absence if only stalled buckets are behind.
@@ -348,6 +350,10 @@ impl State {
                     sender.name,
                     RESTART_WAIT.as_secs()
                 ));
+            }
+
+            if sender.has_missed_writes {
+                self.behind_at.insert(sender.name.clone(), now);
             }
 
             let is_recovering = self.is_recovering(&sender.name);
@@ -474,6 +480,16 @@ mod tests {
             problem: problem.to_owned(),
         };
         Sender { lagging: vec![lagging], ..current() }
+    }
+
+    #[test]
+    fn a_restart_of_the_site_with_the_writes_of_a_third_does_not_end_the_wait() {
+        let mut node = Node { state: State::default(), now: Instant::now() };
+        let unknown = Some("missed".to_owned());
+
+        node.second(Sender { unknown, has_missed_writes: true, ..current() }).unwrap_err();
+        node.second(unreachable()).unwrap_err();
+        node.second(current()).unwrap();
     }
 
     #[test]

@@ -8,7 +8,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::region::ReceivedWrites;
 use vaultaire_proto::row::replication::recovery_points;
 use vaultaire_proto::site::membership::SiteView;
-use vaultaire_proto::{BucketName, Consistency};
+use vaultaire_proto::{BucketName, Consistency, TimeMs};
 
 use super::state::Sender;
 use crate::regions::filling;
@@ -22,8 +22,9 @@ pub async fn note_missed_writes(
     sites: &SiteView,
     senders: &mut [Sender],
 ) -> Result<(), Error> {
-    let unreachable = senders.iter().filter(|sender| !sender.is_reachable);
-    let unreachable = Vec::from_iter(unreachable.map(|sender| sender.name.clone()));
+    // A site that was removed here is no sender any more, but the others may not know that yet.
+    let reachable = senders.iter().filter(|sender| sender.is_reachable);
+    let reachable = Vec::from_iter(reachable.map(|sender| sender.name.clone()));
 
     for sender in senders.iter_mut().filter(|one| one.unknown.is_none() && !one.is_degraded) {
         let peer = filling::peers(sites).into_iter().find(|peer| peer.name == sender.name);
@@ -31,12 +32,11 @@ pub async fn note_missed_writes(
         let agreed_at = own.progress(&peer.access_key).agreement.agreed_at;
 
         for (bucket, writes) in &sender.received {
-            let is_compared = agreed_at >= Some(writes.noted_at);
-            if unreachable.contains(&writes.site)
-                && !is_compared
-                && lacks(proposer, bucket, writes).await?
+            if !reachable.contains(&writes.site)
+                && lacks(proposer, bucket, writes, agreed_at).await?
             {
                 sender.unknown = Some(describe(bucket, &sender.name, &writes.site));
+                sender.has_missed_writes = true;
                 break;
             }
         }
@@ -44,16 +44,21 @@ pub async fn note_missed_writes(
     Ok(())
 }
 
+/// `agreed_at` is the time of the last agreement with the site that has the writes.
 async fn lacks(
     proposer: &Proposer,
     name: &BucketName,
     writes: &ReceivedWrites,
+    agreed_at: Option<TimeMs>,
 ) -> Result<bool, Error> {
     let catalog = proposer.catalog();
     let Some(bucket) = queries::bucket(catalog, Consistency::Stale, name.clone()).await? else {
         return Ok(false);
     };
-    if bucket.rules.stale_reads_until > Some(proposer.clock().now()) {
+
+    // Only mirrored buckets are compared.
+    let is_compared = bucket.rules.is_mirrored && agreed_at >= Some(writes.noted_at);
+    if is_compared || bucket.rules.stale_reads_until > Some(proposer.clock().now()) {
         return Ok(false);
     }
 
