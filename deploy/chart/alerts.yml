@@ -125,7 +125,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The configured path {{ $labels.subject }} is not used"
-          action: "Mount an empty disk at that path, or remove the path from the configuration. Then restart the node."
+          action: "Mount an empty disk at that path, or remove the path from the configuration. Then run `vaultaire setup` again, or restart a node that it did not set up."
       - alert: VaultaireObjectsUnreadable
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="objects_unreadable", cause=""})
         labels: { severity: critical }
