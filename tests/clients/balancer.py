@@ -12,6 +12,7 @@ operation may fail, money must be saved, and every acknowledged object must be i
 import argparse
 import contextlib
 import functools
+import json
 import os
 import sys
 import tempfile
@@ -44,6 +45,15 @@ def kill_and_restart(nodes, load):
     time.sleep(BETWEEN_S)
 
 
+def write_calendar(folder, since, days=60):
+    """Returns a file that makes the access log's clock skip a day at regular intervals."""
+    skips = [{"at_ms": (since + day * LASTS_S // days) * 1000, "to_ms": (since + (day + 1) * 86400) * 1000} for day in range(days)]
+    path = os.path.join(folder, "calendar.json")
+    with open(path, "w") as file:
+        json.dump({"days": days, "is_over": False, "is_enlarged": True, "skips": skips}, file)
+    return path
+
+
 def main():
     arguments = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     arguments.add_argument("--bin", required=True)
@@ -53,8 +63,8 @@ def main():
     with contextlib.ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory())
         stack.enter_context(server_logs.checked(folder))
-        since = time.time() + FORMS_WITHIN_S
-        hasty = [f"--demo-since={int(since * 1000)}"]
+        since = int(time.time()) + FORMS_WITHIN_S
+        hasty = [f"--demo-calendar={write_calendar(folder, since)}"]
         members = form(os.path.abspath(args.bin), folder, 3, fixed_ports=True, learners=1, tiers=list(TIERS), arguments=hasty)
         stack.callback(lambda: [node.kill() for node in members])
         *nodes, learner = members

@@ -18,7 +18,7 @@ from cluster import ACCESS_KEY, BUCKET, REGION, SECRET_KEY
 
 # Reads from a disk cost little, so that idle objects move whatever a forecast from a few weeks says.
 BOOK, TIERS = "self-hosted-flash", {"hot": "flash", "warm": "disk", "cold": "disk"}
-# As in `vaultaire dev --demo`: the simulated time begins when the cluster has formed.
+# The simulated time begins when the cluster has formed.
 FORMS_WITHIN_S = 15
 LASTS_S = 120
 # Objects that nobody reads. Each saves the requests of its move within ten days.

@@ -2,13 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use vaultaire_tests::server::{Options, Server};
 
 use crate::console::on;
 use crate::surfaces::get;
 
-const WITHIN: Duration = Duration::from_secs(180);
+const WITHIN: Duration = Duration::from_secs(420);
 
 /// The provider bills whole days, and the ledger counts from the hour in which the node sees a
 /// transition. So the ledger may lack about one day of the saving, and must not overstate it.
@@ -25,10 +26,19 @@ fn ask(server: &Server, line: &[&str]) -> Option<Value> {
     (ended.code == 0).then(|| ended.json())
 }
 
+fn total_saved(server: &Server) -> i64 {
+    let savings = ask(server, &["savings"]).expect("a ledger");
+    let days = savings["days"].as_array().expect("days");
+    let sum = |name: &str| days.iter().filter_map(|day| day[name].as_i64()).sum::<i64>();
+    sum("all_hot") - sum("paid")
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn sixty_days_in_two_minutes_fill_every_tier_and_save_money() {
-    let extra_args = vec!["--demo".to_owned()];
-    let server = Server::start(Options { extra_args, ..Options::default() });
+async fn sixty_days_fill_every_tier_and_save_the_same_on_a_busy_machine() {
+    let start =
+        || Server::start(Options { extra_args: vec!["--demo".to_owned()], ..Options::default() });
+    let server = start();
+    let starved = start();
     let began = Instant::now();
     let page = || get(server.ready("http_url"), "/savings").1;
     let first = page();
@@ -38,22 +48,32 @@ async fn sixty_days_in_two_minutes_fill_every_tier_and_save_money() {
         let tiers = listed["tiers"].as_array()?;
         tiers.iter().find(|tier| tier["name"] == name)?["live_blobs"].as_u64()
     };
-    let saved = |savings: &Value| {
-        let days = savings["days"].as_array().cloned().unwrap_or_default();
-        let sum = |name: &str| days.iter().filter_map(|day| day[name].as_i64()).sum::<i64>();
-        sum("all_hot") - sum("paid")
-    };
-    loop {
-        tokio::time::sleep(Duration::from_secs(2)).await;
-        let savings = tokio::task::block_in_place(|| ask(&server, &["savings"]));
-        let savings = savings.unwrap_or_default();
-        let tiers = ["hot", "warm", "cold"].map(|tier| holds(&server, tier).unwrap_or_default());
-        if saved(&savings) > 0 && tiers.iter().all(|blobs| *blobs > 0) {
-            break;
-        }
-        let log = server.log_tail();
-        assert!(began.elapsed() < WITHIN, "{tiers:?} {} {log}", saved(&savings));
+
+    // The second demonstration is stopped again and again for longer than a day takes, as on a busy machine.
+    let starved_pid = Pid::from_raw(starved.pid().cast_signed()).expect("a pid");
+    for _ in 0..8 {
+        tokio::time::sleep(Duration::from_millis(4300)).await;
+        kill_process(starved_pid, Signal::STOP).expect("a signal can be sent");
+        tokio::time::sleep(Duration::from_secs(4)).await;
+        kill_process(starved_pid, Signal::CONT).expect("a signal can be sent");
     }
+    while ![&server, &starved].iter().all(|one| one.log_tail().contains("demonstration is over")) {
+        assert!(began.elapsed() < WITHIN, "{}\n{}", server.log_tail(), starved.log_tail());
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+
+    let tiers =
+        |server| ["hot", "warm", "cold"].map(|tier| holds(server, tier).unwrap_or_default());
+    assert!(tiers(&server).iter().all(|blobs| *blobs > 0), "{:?}", tiers(&server));
+    assert_eq!(tiers(&server), tiers(&starved));
+
+    let totals = [&server, &starved].map(total_saved);
+    assert!(
+        totals[0] > 0 && totals[0].abs_diff(totals[1]) < totals[0].unsigned_abs() / 200,
+        "{totals:?}"
+    );
+    assert!(page().contains("saved in 60 simulated days") && !page().contains("http-equiv"));
+
     let printed = tokio::task::block_in_place(|| on(&server, &["savings"]).done().stdout);
     let log = std::fs::read_to_string(server.data_dir().with_extension("log")).expect("a log");
     for text in [page(), printed, log] {
@@ -85,7 +105,7 @@ fn an_adopted_bucket_saves_what_its_provider_bills_less() {
         if let Some(last) = log.lines().find(|line| line.contains("The provider has billed")) {
             break last.to_owned();
         }
-        assert!(began.elapsed() < 2 * WITHIN && !log.contains("the demo failed"), "{log}");
+        assert!(began.elapsed() < WITHIN && !log.contains("the demo failed"), "{log}");
         std::thread::sleep(Duration::from_secs(1));
     };
     let amounts = last.split('$').skip(1).map(|rest| rest.split(' ').next().unwrap_or_default());
@@ -93,7 +113,6 @@ fn an_adopted_bucket_saves_what_its_provider_bills_less() {
         amounts.filter_map(|text| text.trim_end_matches('.').parse().ok()).collect();
     let [billed, ledger] = amounts[..] else { panic!("two amounts were expected: {last}") };
 
-    // A busy machine plans later and saves less, but both sides must agree on the amount.
     assert!((100.0..700.0).contains(&billed), "{last}");
     assert!(LEDGER_TO_BILL.contains(&(ledger / billed)), "{last}");
     eprintln!("{last}");

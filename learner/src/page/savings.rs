@@ -125,23 +125,33 @@ fn figures(savings: &Savings) -> String {
     text
 }
 
-/// The most important number: savings of the last month.
-fn headline(savings: &Savings) -> Markup {
+/// The amount that a page leads with, and the name of its period: the ledger's last month, or the whole of a
+/// demonstration.
+pub fn leading_amount(savings: &Savings) -> (i128, String) {
+    if savings.demonstration.is_some() {
+        return (saved(&savings.days), number_of(savings.days.len() as u64, "simulated day"));
+    }
+
     let last = savings.days.last().map_or("", |day| day.day.as_str());
     let month = last.get(..7).unwrap_or(last);
     let of_month = saved(savings.days.iter().filter(|day| day.day.starts_with(month)));
+    (of_month, month_in_words(month))
+}
+
+fn headline(savings: &Savings) -> Markup {
+    let (leading, period) = leading_amount(savings);
     let (all, all_hot) =
         (saved(&savings.days), savings.days.iter().map(|day| i128::from(day.all_hot)).sum());
     html! {
         header {
-            h1.headline { b { (rounded(of_month.abs())) } " " (outcome(of_month)) " in " (month_in_words(month)) }
-            @if of_month < 0 {
-                p.warning { "Fees exceeded storage savings in this month. Transitions are charged immediately, and savings accrue over time." }
+            h1.headline { b { (rounded(leading.abs())) } " " (outcome(leading)) " in " (period) }
+            @if leading < 0 {
+                p.warning { "Fees exceeded storage savings in this period. Transitions are charged immediately, and savings accrue over time." }
             }
             p {
                 (money(all.abs())) " " (outcome(all)) " since " (Date::of_day(savings.from / DAY_S))
                 ", net of request, transition and retrieval fees. That is " (share(all.abs(), all_hot))
-                " of the cost of storing all data in the hot tier. " (earlier_net_cost(of_month, all))
+                " of the cost of storing all data in the hot tier. " (earlier_net_cost(leading, all))
             }
             @if savings.owed > 0 {
                 @let left = all - i128::from(savings.owed);

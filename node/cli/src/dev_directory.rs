@@ -90,7 +90,7 @@ pub fn settings(path: &Path, archives: bool) -> Settings {
         cache: Some(CacheSettings::default()),
         backup: None,
         access_log: Some(ACCESS_LOG_EVERY),
-        log_haste: None,
+        demo_calendar: None,
         taken_over: Vec::new(),
         is_restoring: false,
         garbage: GcSettings::default(),

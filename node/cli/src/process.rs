@@ -1,7 +1,6 @@
 //! Starts, reloads and stops a node in this process, and prepares a stopped one.
 
 pub mod membership;
-pub mod demo_clock;
 pub mod run;
 pub mod reload;
 pub mod liveness;

@@ -39,7 +39,7 @@ def demo_home(case):
 
     def saved(path):
         person.open(path)
-        found = re.search(r"\$([\d,.]+)\s+saved in (\w+ \d{4})", person.text())
+        found = re.search(r"\$([\d,.]+)\s+saved in (\d+ simulated days)", person.text())
         return (float(found[1].replace(",", "")), found[2]) if found else (0, "")
 
     # The ledger can advance between the two pages.

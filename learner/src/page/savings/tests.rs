@@ -252,6 +252,7 @@ fn a_demonstration_says_so_and_reloads_while_it_runs() {
     assert_has(&html(&SavingsPage { savings: Some(&savings), ..nothing }), &[RELOADS, "<b>$7.00"]);
     assert!(!page(&savings).contains("demonstration") && !page(&savings).contains(RELOADS));
     savings.demonstration = Some(Demonstration { day: 60, days: 60 });
-    assert_has(&page(&savings), &["day 60 of 60", "<b>$7.00"]);
+    savings.days.push(Day { day: "2027-01-01".to_owned(), all_hot: 2_000, paid: 1_000 });
+    assert_has(&page(&savings), &["day 60 of 60", "<b>$8.00</b> saved in 2 simulated days"]);
     assert!(!page(&savings).contains(RELOADS));
 }

@@ -1,6 +1,7 @@
 //! `vaultaire dev`: one node with everything embedded. It creates credentials, a bucket, and three
 //! local directories as backends; then it is the same node as `server`.
 
+mod calendar;
 mod adoption_demo;
 mod cluster;
 pub mod demo;
@@ -18,16 +19,15 @@ use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::config::memory;
 use vaultaire_runtime::config::settings::{FirstUser, REGION, Tls};
-use vaultaire_runtime::log_clock::LogClock;
 use vaultaire_server::start::node::Node;
 use vaultaire_server::start::notify;
 use vaultaire_server::start::stopwatch::Timing;
 
 use crate::commands::dev::adoption_demo::AdoptionDemo;
+use crate::commands::dev::calendar::Calendar;
 use crate::commands::dev::demo::Demo;
 use crate::dev_directory::{BACKENDS_FOLDER, CREDENTIALS_FILE, is_of_server, settings};
 use crate::output::Output;
-use crate::process::demo_clock;
 use crate::process::run::{Overrides, Signals, run_until_stopped, start};
 
 const USER: &str = "dev";
@@ -157,12 +157,11 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         return cluster::run(&path, &args, &credentials, &mut signals, output).await;
     }
     settings.first.user = Some(first_user(credentials.clone()));
-    let since = demo::start_time(1);
-    if args.demo || args.demo_adopt {
-        demo_clock::speed_up_log(&mut settings, since);
-        settings.log_haste.iter_mut().for_each(|haste| haste.is_enlarged = args.demo);
+    let is_demo = args.demo || args.demo_adopt;
+    let calendar = is_demo.then(|| Calendar::create(&path, args.demo)).transpose()?;
+    if let Some(calendar) = &calendar {
+        settings.follow_demo(calendar.file());
     }
-    let clock = LogClock { haste: settings.log_haste };
     let backends = path.join(BACKENDS_FOLDER);
     files::create_private_dir(&backends)
         .map_err(|source| Error::file("create", &backends, source))?;
@@ -170,21 +169,23 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     print_ready(&node, &credentials, &args.bucket, began.elapsed(), output)?;
     crate::client::sign_in::welcome(&path, output).await;
     notify::ready();
-    let demo = args.demo.then(|| {
+    let demo = calendar.map(|calendar| {
+        if args.demo_adopt {
+            return tokio::spawn(AdoptionDemo { calendar, data_dir: path }.run());
+        }
+
         let demo = Demo {
-            since,
+            calendar,
             s3_urls: vec![node.announcement().s3_url.clone()],
             region: REGION.to_owned(),
             bucket: args.bucket.clone(),
             credentials,
-            data_dir: path.clone(),
+            data_dir: path,
             http_url: node.announcement().http_url.clone(),
             archives: args.archives,
         };
         tokio::spawn(demo.run())
     });
-    let adopting = AdoptionDemo { since, clock, data_dir: path };
-    let demo = demo.or_else(|| args.demo_adopt.then(|| tokio::spawn(adopting.run())));
     let stopped = run_until_stopped(node, signals).await;
     if let Some(demo) = demo {
         demo.abort();

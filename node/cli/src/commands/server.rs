@@ -5,14 +5,13 @@ use std::path::PathBuf;
 use serde::Serialize;
 use tokio_util::task::AbortOnDropHandle;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::TimeMs;
 use vaultaire_server::start::{environment, notify};
 
 use crate::output::Output;
 use crate::process::liveness::Liveness;
 use crate::process::reload::{self, SettingsSource};
 use crate::process::run::{Overrides, Signals, run_until_stopped, start};
-use crate::process::{demo_clock, self_join};
+use crate::process::self_join;
 
 const ENVIRONMENT_HELP: &str = "\
 Environment variables for the first start:
@@ -43,9 +42,9 @@ pub struct Args {
     /// The id of that process.
     #[arg(long, hide = true, requires = "ends_with_parent")]
     parent: Option<u32>,
-    /// The node belongs to a demonstration that begins at this time, in milliseconds since 1970.
+    /// The node belongs to a demonstration whose simulated date is in this file.
     #[arg(long, hide = true)]
-    demo_since: Option<u64>,
+    demo_calendar: Option<PathBuf>,
     #[command(flatten)]
     overrides: Overrides,
 }
@@ -75,8 +74,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let text = source.text();
     let mut settings = source.read()?;
     settings.taken_over = args.take_over;
-    if let Some(since_ms) = args.demo_since {
-        demo_clock::speed_up_log(&mut settings, TimeMs(since_ms));
+    if let Some(file) = &args.demo_calendar {
+        settings.follow_demo(file);
     }
     if args.maintenance {
         let alive = Liveness::serve(&settings).await?;

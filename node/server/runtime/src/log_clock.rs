@@ -1,44 +1,78 @@
-//! The clock of the access log. It shows the cluster's time, except in a demonstration (`vaultaire dev --demo`)
-//! that simulates sixty days in two minutes. There the log, the tiering planner and its savings ledger share a
-//! faster clock.
+//! The clock of the access log. It shows the cluster's time, except in a demonstration (`vaultaire dev --demo`).
+//! There the log, the tiering planner and its savings ledger share a clock that skips to the next day whenever the
+//! demonstration has finished the work of one.
 
 use std::ops::Range;
-use std::time::Duration;
+use std::path::Path;
 
+use serde::{Deserialize, Serialize};
 use vaultaire_learner::live::savings::Demonstration;
 use vaultaire_learner::logs::Renewal;
 use vaultaire_proto::TimeMs;
-use vaultaire_proto::prices::calendar::DAY_S;
 
-/// The last plan of a demonstration is made this long after its end at the latest.
-const LAST_PLAN_MAX: Duration = Duration::from_secs(10);
-
-/// A period in which the time of the log runs faster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TimeLapse {
-    /// The start, which must be the same on all nodes.
-    pub since: TimeMs,
-    pub speed: u64,
-    pub lasts: Duration,
+/// The file through which a demonstration tells its nodes the simulated date.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct DemoCalendar {
+    /// The length of the demonstration.
+    pub days: u64,
+    /// The last plan is made, so the figures are final.
+    pub is_over: bool,
     /// The demonstration's objects are tiny, so pages say that they show sizes and costs scaled up.
     pub is_enlarged: bool,
+    /// One for each day that has begun, oldest first.
+    pub skips: Vec<Skip>,
+}
+
+/// When the cluster's time is `at_ms`, the clock of the log is set to `to_ms`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Skip {
+    /// A whole second, so that a time that S3 has rounded down stays in its day.
+    pub at_ms: u64,
+    pub to_ms: u64,
+}
+
+impl DemoCalendar {
+    /// The time of the log at a time of the cluster.
+    pub fn log_time(&self, time: TimeMs) -> TimeMs {
+        match self.skips_until(time).last() {
+            Some(skip) => TimeMs(skip.to_ms.saturating_add(time.0 - skip.at_ms)),
+            None => time,
+        }
+    }
+
+    fn skips_until(&self, time: TimeMs) -> &[Skip] {
+        let past = self.skips.iter().take_while(|skip| skip.at_ms <= time.0).count();
+        self.skips.split_at(past).0
+    }
+
+    fn progress(&self, time: TimeMs) -> Option<Demonstration> {
+        let day = (self.skips_until(time).len() as u64).max(1).min(self.days);
+        self.is_enlarged.then_some(Demonstration { day, days: self.days })
+    }
 }
 
 /// Converts the cluster's time to the time of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogClock {
-    /// `None` if both are the same.
-    pub haste: Option<TimeLapse>,
+    /// The file with a [`DemoCalendar`]. `None` if both times are the same.
+    calendar_file: Option<&'static Path>,
 }
 
 impl LogClock {
-    pub const TRUE: Self = Self { haste: None };
+    pub const TRUE: Self = Self { calendar_file: None };
+
+    /// A node calls this once. The path is never freed, so that the clock can be copied.
+    pub fn new(calendar_file: Option<&Path>) -> Self {
+        let calendar_file = calendar_file.map(|path| &*Box::leak(Box::<Path>::from(path)));
+        Self { calendar_file }
+    }
+
+    pub fn is_simulated(self) -> bool {
+        self.calendar_file.is_some()
+    }
 
     pub fn of(self, time: TimeMs) -> TimeMs {
-        let Some(TimeLapse { since, speed, lasts, .. }) = self.haste else { return time };
-        let lasts_ms = u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX);
-        let hasty_ms = time.0.saturating_sub(since.0).min(lasts_ms);
-        TimeMs(time.0.saturating_add(hasty_ms.saturating_mul(speed.saturating_sub(1))))
+        self.calendar().map_or(time, |calendar| calendar.log_time(time))
     }
 
     /// The lifetime of a restored copy is counted in days of the access log, even while those pass faster.
@@ -49,17 +83,18 @@ impl LogClock {
 
     /// The day that a demonstration has reached, which is its last one once it is over.
     pub fn demonstration(self, time: TimeMs) -> Option<Demonstration> {
-        let TimeLapse { since, speed, lasts, .. } = self.haste.filter(|haste| haste.is_enlarged)?;
-        let days = (lasts.as_secs().saturating_mul(speed) / DAY_S).max(1);
-        let past = self.of(time).0.saturating_sub(since.0) / 1000 / DAY_S;
-        Some(Demonstration { day: (past + 1).min(days), days })
+        self.calendar()?.progress(time)
     }
 
     /// Like `demonstration`, but only while the demonstration's figures can still change.
     pub fn running_demonstration(self, time: TimeMs) -> Option<Demonstration> {
-        let TimeLapse { since, lasts, .. } = self.haste?;
-        let elapsed = Duration::from_millis(time.0.saturating_sub(since.0));
-        self.demonstration(time).filter(|_| elapsed < lasts + LAST_PLAN_MAX)
+        self.calendar().filter(|calendar| !calendar.is_over)?.progress(time)
+    }
+
+    /// Reads the file each time, because another process may have extended it.
+    fn calendar(self) -> Option<DemoCalendar> {
+        let bytes = std::fs::read(self.calendar_file?).ok()?;
+        serde_json::from_slice(&bytes).ok()
     }
 }
 
@@ -67,13 +102,22 @@ impl LogClock {
 mod tests {
     use super::*;
 
+    fn two_days() -> DemoCalendar {
+        let skips = [(1000, 50_000), (3000, 90_000), (9000, 130_000)];
+        let skips = skips.map(|(at_ms, to_ms)| Skip { at_ms, to_ms }).to_vec();
+        DemoCalendar { days: 2, is_over: false, is_enlarged: true, skips }
+    }
+
     #[test]
-    fn time_runs_faster_for_a_while() {
-        let (since, lasts) = (TimeMs(1000), Duration::from_millis(5));
-        let fast =
-            LogClock { haste: Some(TimeLapse { since, speed: 10, lasts, is_enlarged: true }) };
-        let told = [500, 1000, 1002, 1005, 1006].map(|at| fast.of(TimeMs(at)).0);
-        assert_eq!(told, [500, 1000, 1020, 1050, 1051]);
+    fn time_passes_at_its_true_speed_between_skips() {
+        let told = [500, 1000, 2999, 3000, 8000].map(|at| two_days().log_time(TimeMs(at)).0);
+        assert_eq!(told, [500, 50_000, 51_999, 90_000, 95_000]);
         assert_eq!(LogClock::TRUE.of(TimeMs(77)), TimeMs(77));
+    }
+
+    #[test]
+    fn the_day_of_a_demonstration_stays_within_its_length() {
+        let day = |at| two_days().progress(TimeMs(at)).unwrap().day;
+        assert_eq!([0, 1000, 2999, 3000, 9000].map(day), [1, 1, 1, 2, 2]);
     }
 }

@@ -267,7 +267,8 @@ impl Node {
                 Arc::new(SecretDecryptor(Arc::clone(&engine.cipher))),
             )),
         };
-        let notes = Arc::new(AccessLogBuffer::new(LogClock { haste: settings.log_haste }));
+        let log_clock = LogClock::new(settings.demo_calendar.as_deref());
+        let notes = Arc::new(AccessLogBuffer::new(log_clock));
         if let Some(every) = settings.access_log {
             self.store_access_log(&engine, &metrics, (&notes, &objects), every);
         }

@@ -6,63 +6,56 @@ mod requests;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::runtime::clock::SystemClock;
-use vaultaire_proto::prices::calendar::DAY_S;
-use vaultaire_proto::{Clock, TimeMs};
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::{BUCKETS, TIERS, USERS};
-use vaultaire_runtime::log_clock::LogClock;
 
 use self::provider::{BUCKET, CLASSES, LOGS, Provider};
 use super::USER;
+use super::calendar::{Calendar, DAY_MIN, SIMULATED_DAYS};
 use super::demo::{BOOK, REPORT_EVERY_DAYS};
 use crate::client::{Client, Target};
 use crate::output::adoption::{block, given_back, saving};
 use crate::output::{dollars, print_note, table};
-use crate::process::demo_clock::{REAL_DURATION, SIMULATED_DAYS};
 
 /// Until this day, the bucket is only observed, and no object moves.
 const LIVE_DAY: u64 = 3;
 
+/// Each day begins before the node would start its own plan, so that the demonstration can wait for the plan.
+const TIME_OF_DAY: Duration = Duration::from_secs(60);
+
 #[derive(Debug)]
 pub struct AdoptionDemo {
-    pub since: TimeMs,
-    pub clock: LogClock,
+    pub calendar: Calendar,
     pub data_dir: PathBuf,
 }
 
 #[derive(Clone)]
 struct SharedProvider {
     provider: Arc<Mutex<Provider>>,
-    clock: LogClock,
 }
 
 impl SharedProvider {
-    /// Advances the provider to the node's clock, however slow the machine is. A log with a missing day would
-    /// mislead the tiering planner.
     fn lock(&self) -> MutexGuard<'_, Provider> {
-        let mut provider = self.provider.lock().unwrap_or_else(PoisonError::into_inner);
-        provider.advance_to(self.clock.of(SystemClock.now()).0 / 1000);
-        provider
+        self.provider.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl AdoptionDemo {
     /// A failure ends the demonstration, but not the node.
-    pub async fn run(self) {
+    pub async fn run(mut self) {
         if let Err(error) = self.run_days().await {
             tracing::error!(%error, "the demo failed");
         }
     }
 
-    async fn run_days(&self) -> Result<(), Error> {
-        let provider = Arc::new(Mutex::new(Provider::new(self.since.0 / 1000)));
-        let provider = SharedProvider { provider, clock: self.clock };
+    async fn run_days(&mut self) -> Result<(), Error> {
+        let provider = Arc::new(Mutex::new(Provider::new(self.calendar.now_s())));
+        let provider = SharedProvider { provider };
         let failed = |error| Error::engine("the simulated provider", error);
         let listener = TcpListener::bind("127.0.0.1:0").await.map_err(failed)?;
         let url = format!("http://{}", listener.local_addr().map_err(failed)?);
@@ -70,18 +63,22 @@ impl AdoptionDemo {
             AbortOnDropHandle::new(tokio::spawn(requests::serve(listener, provider.clone())));
         let client = Target::local(&self.data_dir).connect().await?;
         print_note(&format!(
-            "Demo: the provider, objects and time are simulated, and a day takes {} s. The \
+            "Demo: the provider, objects and time are simulated, and a day takes {} s or more. The \
              provider bills like AWS.\n\n$ vaultaire adopt s3://{BUCKET} --endpoint {url} \
              --prices aws-us-east-1 --log s3://{LOGS}",
-            REAL_DURATION.as_secs() / SIMULATED_DAYS
+            DAY_MIN.as_secs()
         ));
         adopt(&client, url).await?;
         show_status(&client).await?;
         for day in 1..=SIMULATED_DAYS {
-            self.wait_for(day).await;
+            let now_s = self.calendar.next_day(TIME_OF_DAY).await?;
+            provider.lock().advance_to(now_s);
             if day == LIVE_DAY {
                 go_live(&client, &provider).await?;
-            } else if day.is_multiple_of(REPORT_EVERY_DAYS) {
+            }
+
+            client.call(admin::RunLearnerRequest::default()).await?;
+            if day.is_multiple_of(REPORT_EVERY_DAYS) {
                 let saved = status(&client).await?.saving.unwrap_or_default().saved_nano_usd;
                 print_note(&format!(
                     "day {day} of {SIMULATED_DAYS}: {} saved so far",
@@ -95,16 +92,6 @@ impl AdoptionDemo {
         print_note(&format!("\n$ vaultaire unadopt {BUCKET}\n{}", given_back(BUCKET, &answer)));
         print_note(&bills(&provider.lock(), saved));
         Ok(())
-    }
-
-    /// Waits until `day` midnights have passed on the access log's clock.
-    async fn wait_for(&self, day: u64) {
-        let since_s = self.since.0 / 1000;
-        let share =
-            ((since_s / DAY_S + day) * DAY_S - since_s) as f64 / (SIMULATED_DAYS * DAY_S) as f64;
-        let then = UNIX_EPOCH + Duration::from_millis(self.since.0) + REAL_DURATION.mul_f64(share);
-        tokio::time::sleep(then.duration_since(std::time::SystemTime::now()).unwrap_or_default())
-            .await;
     }
 }
 

@@ -25,6 +25,7 @@ use vaultaire_runtime::config::settings::REGION;
 use vaultaire_server::start::notify;
 
 use super::Args;
+use super::calendar::Calendar;
 use super::demo::{self, Demo};
 use super::node_files::{Member, SECRET_FILE, check_ports, configure};
 use crate::client::{Client, Target};
@@ -108,8 +109,10 @@ pub async fn run(
         prepared = prepare(path, args, credentials, &members) => prepared?,
         () = signals.wait() => return Err(stopped()),
     }
-    let since = args.demo.then(|| demo::start_time(members.last().map_or(0, |last| last.number)));
-    members.iter_mut().for_each(|member| member.demo_since = since);
+    let calendar = args.demo.then(|| Calendar::create(path, true)).transpose()?;
+    for member in &mut members {
+        member.demo_calendar = calendar.as_ref().map(|calendar| calendar.file().to_owned());
+    }
     let nodes = tokio::select! {
         nodes = start_all(members) => nodes?,
         () = signals.wait() => return Err(stopped()),
@@ -120,9 +123,9 @@ pub async fn run(
     }
     print(path, args, credentials, &nodes, began.elapsed(), output)?;
     notify::ready();
-    let demo = since.zip(nodes.first()).map(|(since, first)| {
+    let demo = calendar.zip(nodes.first()).map(|(calendar, first)| {
         let demo = Demo {
-            since,
+            calendar,
             s3_urls: nodes.iter().map(|node| node.text("s3_url").to_owned()).collect(),
             region: REGION.to_owned(),
             bucket: args.bucket.clone(),
@@ -258,7 +261,7 @@ fn members(path: &Path, args: &Args) -> Result<Vec<Member>, Error> {
         data_dir: path.join(format!("node-{number}")),
         config: path.join(format!("node-{number}.toml")),
         log: path.join(format!("node-{number}.log")),
-        demo_since: None,
+        demo_calendar: None,
     };
     Ok((1..=all).map(member).collect())
 }
@@ -335,8 +338,9 @@ impl Member {
     /// The arguments that start this node.
     fn command(&self) -> Vec<String> {
         let config = self.config.display().to_string();
-        let since = self.demo_since.map(|since| format!("--demo-since={}", since.0));
-        ["server".to_owned(), "--config".to_owned(), config].into_iter().chain(since).collect()
+        let demo =
+            self.demo_calendar.iter().map(|file| format!("--demo-calendar={}", file.display()));
+        ["server".to_owned(), "--config".to_owned(), config].into_iter().chain(demo).collect()
     }
 
     fn allow_founding(&self) -> Result<(), Error> {

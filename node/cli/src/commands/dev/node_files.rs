@@ -8,7 +8,6 @@ use rand::RngExt;
 use vaultaire_cluster::data_dir::files::{self, Readers};
 use vaultaire_cluster::data_dir::secrets::Credentials;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::TimeMs;
 use vaultaire_proto::row::NodeRole;
 use vaultaire_runtime::config::settings::{ADMIN_PORT, HTTP_PORT, PEER_PORT, S3_PORT};
 use vaultaire_server::start::listen;
@@ -35,8 +34,8 @@ pub struct Member {
     pub data_dir: PathBuf,
     pub config: PathBuf,
     pub log: PathBuf,
-    /// When the demonstration begins, where there is one.
-    pub demo_since: Option<TimeMs>,
+    /// The file with the simulated date, in a demonstration.
+    pub demo_calendar: Option<PathBuf>,
 }
 
 impl Member {

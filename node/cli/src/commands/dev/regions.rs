@@ -134,7 +134,7 @@ fn members(path: &Path, count: u16) -> Vec<Member> {
         data_dir: path.join(name),
         config: path.join(format!("{name}.toml")),
         log: path.join(format!("{name}.log")),
-        demo_since: None,
+        demo_calendar: None,
     };
     (1..=count).zip(NAMES).map(member).collect()
 }

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use chrono::NaiveDate;
 use maud::{Markup, PreEscaped, html};
 use vaultaire_learner::live::savings::{Day, Savings, UNCONFIRMED};
 use vaultaire_learner::page::plot::{self, Line};
-use vaultaire_learner::page::savings::earlier_net_cost;
+use vaultaire_learner::page::savings::{earlier_net_cost, leading_amount};
 use vaultaire_learner::report::series::Series;
 use vaultaire_learner::text::rounded;
 use vaultaire_proto::prices::calendar::DAY_S;
@@ -16,26 +15,20 @@ const LINE_COLOUR: usize = 6;
 /// Below one cent, the labels of the axis are too long to read.
 const CHARTED_MIN_NANO_USD: i128 = 10_000_000;
 
-/// The month is the last one of the ledger, as on the Savings page. A demonstration is ahead of the real clock.
 pub fn summary(ledger: Option<Savings>) -> Markup {
-    let ledger = ledger.unwrap_or_default();
-    let Some(last) = ledger.days.last() else {
+    let Some(ledger) = ledger.filter(|ledger| !ledger.days.is_empty()) else {
         return html! {
             p { "No savings are recorded yet. They appear after the first tiering plan." }
             a href="/costs/savings" { "Set up tiering" }
         };
     };
 
-    let month = last.day.get(..7).unwrap_or(&last.day);
-    let of_month: i128 =
-        ledger.days.iter().filter(|day| day.day.starts_with(month)).map(saved).sum();
+    let (leading, period) = leading_amount(&ledger);
     let total: i128 = ledger.days.iter().map(saved).sum();
-    let month_name = NaiveDate::parse_from_str(&last.day, "%Y-%m-%d")
-        .map_or_else(|_| month.to_owned(), |date| date.format("%B %Y").to_string());
 
     html! {
-        p.amount { b { (rounded(of_month.abs())) } " " (outcome(of_month)) " in " (month_name) }
-        p { (rounded(total.abs())) " " (outcome(total)) " in total, compared with storing all data in the hot tier. " (earlier_net_cost(of_month, total)) }
+        p.amount { b { (rounded(leading.abs())) } " " (outcome(leading)) " in " (period) }
+        p { (rounded(total.abs())) " " (outcome(total)) " in total, compared with storing all data in the hot tier. " (earlier_net_cost(leading, total)) }
         @if ledger.days.iter().map(|day| saved(day).abs()).sum::<i128>() >= CHARTED_MIN_NANO_USD { (chart(&ledger)) }
         @if ledger.buckets.values().any(|bucket| !bucket.live) {
             p { small { "This includes estimates for buckets in shadow mode." } }

@@ -87,7 +87,7 @@ impl NightlyPlan<'_> {
         let mut planned = self.plan(book.clone(), rules.clone(), (planned_s, compare)).await?;
         let savings = &mut planned.savings;
         // The days of a demonstration are not those of the meter.
-        if planner.notes.clock.haste.is_none() {
+        if !planner.notes.clock.is_simulated() {
             self.meter(savings, &former, &book, &rules).await;
         }
         if !compare && !is_future {

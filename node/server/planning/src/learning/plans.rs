@@ -44,7 +44,7 @@ impl Planner {
     }
 
     /// Computes and carries out the plans. `now` is the cluster's time. Midnights are by the access log's clock, which
-    /// runs faster in the demo.
+    /// skips ahead in the demo.
     pub async fn run(&self, now: TimeMs, wanted: PlanOptions) -> Result<Savings, Error> {
         let _one_at_a_time = self.lock.lock().await;
         let (own, adopted) =

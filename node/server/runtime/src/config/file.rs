@@ -426,7 +426,7 @@ impl Config {
             memory_bytes: memory::settle(self.memory, self.memory_variable.as_deref())?,
             cache: self.cache.settle(&backends)?,
             access_log: self.access_log.settle()?,
-            log_haste: None,
+            demo_calendar: None,
             taken_over: Vec::new(),
             is_restoring: false,
             write_to: self.write_to,

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use vaultaire_cluster::data_dir::secrets::{Credentials, Secret, SecretCipher};
@@ -20,7 +20,6 @@ use vaultaire_storage::config::location::ensure_apart;
 
 use crate::config::http::ConsoleSettings;
 use crate::config::memory;
-use crate::log_clock::TimeLapse;
 
 /// The default number of index shards of a new cluster. It can never be changed.
 pub const SHARDS: u16 = 4;
@@ -91,8 +90,8 @@ pub struct Settings {
     pub backup: Option<BackupSettings>,
     /// How often the access log is stored; `None` if none is kept.
     pub access_log: Option<Duration>,
-    /// Speeds up the clock of the access log. Only a demonstration sets it.
-    pub log_haste: Option<TimeLapse>,
+    /// The file that sets the clock of the access log. Only a demonstration has one.
+    pub demo_calendar: Option<PathBuf>,
     /// The stores that `--take-over` names.
     pub taken_over: Vec<String>,
     /// Whether the node runs only for the checks of a restore. It then writes no backups, so that a repeated
@@ -295,6 +294,12 @@ fn has_well_known_secret(credentials: &Credentials) -> bool {
 }
 
 impl Settings {
+    /// Makes the node a part of a demonstration, which waits every day until the access log is stored.
+    pub fn follow_demo(&mut self, calendar: &Path) {
+        self.access_log = Some(Duration::ZERO);
+        self.demo_calendar = Some(calendar.to_owned());
+    }
+
     pub fn metadata_cache_bytes(&self) -> u64 {
         let read_cache_bytes = self.cache.as_ref().map_or(0, |cache| cache.memory_bytes);
         memory::metadata_cache_bytes(self.memory_bytes, read_cache_bytes)

@@ -126,9 +126,6 @@ impl Provider {
     }
 
     /// Applies the lifecycle rules, at most once a day, when the bucket is listed.
-    ///
-    /// The ledger counts a transition from the first listing that shows it. In real time a node lists
-    /// every night. Here a busy machine can miss many nights, which would understate the saving.
     pub fn apply_rules(&mut self) {
         if self.rules_day == self.day {
             return;
