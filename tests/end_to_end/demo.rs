@@ -26,6 +26,13 @@ fn ask(server: &Server, line: &[&str]) -> Option<Value> {
     (ended.code == 0).then(|| ended.json())
 }
 
+/// The ledger counts only the users' objects. The hot tier also holds the access log, whose files depend on timing.
+fn objects_in(server: &Server, tier: &str) -> u64 {
+    let savings = ask(server, &["savings"]).expect("a ledger");
+    let rows = savings["tiers"].as_array().expect("tiers").iter();
+    rows.filter(|row| row["tier"] == tier).filter_map(|row| row["objects"].as_u64()).sum()
+}
+
 fn total_saved(server: &Server) -> i64 {
     let savings = ask(server, &["savings"]).expect("a ledger");
     let days = savings["days"].as_array().expect("days");
@@ -43,11 +50,6 @@ async fn sixty_days_fill_every_tier_and_save_the_same_on_a_busy_machine() {
     let page = || get(server.ready("http_url"), "/savings").1;
     let first = page();
     assert!(first.contains("http-equiv=\"refresh\"") && first.contains("are simulated"), "{first}");
-    let holds = |server: &Server, name: &str| {
-        let listed = ask(server, &["tier", "list"])?;
-        let tiers = listed["tiers"].as_array()?;
-        tiers.iter().find(|tier| tier["name"] == name)?["live_blobs"].as_u64()
-    };
 
     // The second demonstration is stopped again and again for longer than a day takes, as on a busy machine.
     let starved_pid = Pid::from_raw(starved.pid().cast_signed()).expect("a pid");
@@ -62,9 +64,8 @@ async fn sixty_days_fill_every_tier_and_save_the_same_on_a_busy_machine() {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 
-    let tiers =
-        |server| ["hot", "warm", "cold"].map(|tier| holds(server, tier).unwrap_or_default());
-    assert!(tiers(&server).iter().all(|blobs| *blobs > 0), "{:?}", tiers(&server));
+    let tiers = |server| ["hot", "warm", "cold"].map(|tier| objects_in(server, tier));
+    assert!(tiers(&server).iter().all(|objects| *objects > 0), "{:?}", tiers(&server));
     assert_eq!(tiers(&server), tiers(&starved));
 
     let totals = [&server, &starved].map(total_saved);
