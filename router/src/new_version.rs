@@ -30,7 +30,7 @@ pub enum Source<'a> {
     /// A PUT, POST, copy or multipart upload. As at AWS, only its own headers override the defaults.
     Request(&'a Call),
     /// Another region, with the key and the class that its replication rule names.
-    Replica { key_id: Option<&'a str>, storage_class: &'a str },
+    Replica { key_id: Option<&'a str>, storage_class: &'a str, is_from_site: bool },
     /// An object of an adopted bucket, with the headers and the class that its store reports.
     Migration { headers: &'a HeaderMap, storage_class: &'a str },
     /// A blob without metadata, with the key that its header names if it is encrypted.
@@ -67,7 +67,10 @@ impl<'a> NewVersion<'a> {
 
         let mut encryption_key = None;
         if source.is_encrypted(ctx, &attributes.guards) {
-            Box::pin(encryption::check_customer_keys_allowed(ctx, bucket)).await?;
+            // Sites share the bucket's settings, so the site that took the upload has applied them.
+            if !matches!(source, Source::Replica { is_from_site: true, .. }) {
+                Box::pin(encryption::check_customer_keys_allowed(ctx, bucket)).await?;
+            }
         } else {
             let encryption = source.encryption(ctx, bucket, &attributes.guards).await?;
             (encryption_key, attributes.guards.encryption) =

@@ -10,6 +10,7 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BucketId, CatalogError, ObjectKey, TimeMs};
 use vaultaire_storage::backend::ByteStream;
 
+use crate::access::grants;
 use crate::body::outgoing;
 use crate::body::outgoing::excerpt::Excerpt;
 use crate::call::Context;
@@ -41,6 +42,11 @@ impl ObjectReader {
     /// Whether this region has lost data that other regions rely on.
     pub async fn is_repairing(&self) -> Result<bool, CatalogError> {
         repairing::is_repairing(&self.0).await
+    }
+
+    /// Whether the ACLs of a bucket's objects have an effect.
+    pub fn are_acls_enabled(&self, bucket: &Bucket) -> bool {
+        grants::are_enabled(&self.0, bucket)
     }
 
     /// Why a replication rule that a client has added must not send a change.

@@ -66,7 +66,7 @@ async fn no_source_drops_encryption_retention_or_class() {
     let storage_class = "STANDARD_IA";
     let salvage = |key_number| Source::Salvage { key_number };
     let migration = |headers| Source::Migration { headers, storage_class };
-    let replica = |key_id| Source::Replica { key_id, storage_class };
+    let replica = |key_id| Source::Replica { key_id, storage_class, is_from_site: false };
     for (source, class, in_plain, in_vault) in [
         (salvage(None), "", None, BUCKET_KEY),
         (salvage(Some(RING)), "", Some(RING), RING),

@@ -5,9 +5,10 @@ import random
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from backlog import ARCHIVE
+from backlog import ARCHIVE, CUSTOMER_KEY
 from case import each, equal, eventually, keys, put, refused, versions
 from cluster import BUCKET
+from failback import becomes_ready
 from harness import check
 from site_safety import reports
 from sites import READ, back_up, buckets, joined, notes, outcome, policy, settled, signed
@@ -78,6 +79,46 @@ def mirrored_deletions(case):
     equal([recoverable(site) for site in sites], [[BUCKET], [BUCKET], []], "the buckets after the purge")
     for site in sites:
         site.cli("verify")
+
+
+def earlier_customer_keys(case):
+    """A site receives the SSE-C objects that a bucket took before it blocked SSE-C."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    eu.cli("remote", "pause", "us")
+    put(eu, "early", b"secret", **CUSTOMER_KEY)
+
+    blocking = {"Rules": [{"BlockedEncryptionTypes": {"EncryptionType": ["SSE-C"]}}]}
+    eu.s3.put_bucket_encryption(Bucket=BUCKET, ServerSideEncryptionConfiguration=blocking)
+    late = {"Bucket": BUCKET, "Key": "late", "Body": b"x", **CUSTOMER_KEY}
+    eventually(lambda: outcome(us.s3.put_object, **late) == "AccessDenied", "the block")
+
+    eu.cli("remote", "resume", "us")
+    settled(*sites)
+    equal(us.s3.get_object(Bucket=BUCKET, Key="early", **CUSTOMER_KEY)["Body"].read(), b"secret", "the object")
+
+
+def salvage_after_deletion(case):
+    """A restored site salvages a write that had not replicated, but no version that all sites have deleted."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    restore = back_up(eu)
+    deleted = put(eu, "deleted", b"x" * 50_000)
+    settled(*sites)
+    erase(eu, deleted)
+    settled(*sites)
+    eu.cli("remote", "pause", "us")
+    put(eu, "unsent", b"y" * 50_000)
+
+    restore()
+    eu.cli("remote", "resume", "us")
+    becomes_ready(eu)
+    settled(*sites)
+
+    eu.attempt("cluster", "salvage", f"s3://{BUCKET}/", "--allow-stale")
+    settled(*sites)
+    equal([keys(site) for site in sites], [["unsent"]] * 2, "the objects")
+
+    eu.cli("cluster", "salvage", f"s3://{BUCKET}/deleted", "--allow-stale")
+    equal(keys(eu), ["deleted", "unsent"], "the objects after the key was named")
 
 
 def recovered_permissions(case):

@@ -85,6 +85,23 @@ def site_switchover(case):
     equal(notes(eu) + notes(us), "", "the notes")
 
 
+def switchover_with_acls(case):
+    """Object ACLs do not replicate, so a switchover is refused until none has an effect."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    eu.s3.create_bucket(Bucket="files", ObjectOwnership="ObjectWriter")
+    eu.s3.delete_public_access_block(Bucket="files")
+    eu.s3.put_object(Bucket="files", Key="logo", Body=b"x", ACL="public-read")
+    settled(*sites)
+
+    check("bucket files has ACLs enabled" in notes(eu), notes(eu))
+    eu.refuses("site", "switchover", "--to", "us", saying=['"logo"', "bucket policy"])
+    eventually(lambda: is_writable(eu, "files"), "the end of the block")
+
+    controls = {"Rules": [{"ObjectOwnership": "BucketOwnerEnforced"}]}
+    eu.s3.put_bucket_ownership_controls(Bucket="files", OwnershipControls=controls)
+    equal(eu.cli("site", "switchover", "--to", us.name)["is_verified"], True, "the result")
+
+
 def control_leader(site):
     def find():
         return [node for node in site.nodes if node.run_cli("status")["groups"][0]["role"] == "leader"]

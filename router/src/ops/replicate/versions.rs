@@ -259,6 +259,7 @@ async fn new_version<'a>(
     let source = Source::Replica {
         key_id: replica.key_id.as_deref(),
         storage_class: &replica.storage_class,
+        is_from_site: to.is_from_site,
     };
     let decided =
         NewVersion::decide(to.ctx, (&to.bucket, &replica.key), version.attributes, source).await?;

@@ -49,6 +49,9 @@ pub async fn all(ctx: &ReplicationContext, others: &[SiteMember]) -> Result<Site
             }
         }
         found.extend(of_bucket(&bucket, &notes));
+        if ctx.reader.are_acls_enabled(&bucket) {
+            found.push(of_acls(&bucket));
+        }
     }
 
     let mut keys = queries::named_keys(catalog, FRESH, None).await?;
@@ -71,6 +74,11 @@ fn of_bucket(bucket: &Bucket, notes: &[RecoveryPointNote]) -> Option<BucketObsta
         )
     };
     Some(BucketObstacle { bucket: bucket.name.to_string(), reason, is_warning: !is_adopted })
+}
+
+fn of_acls(bucket: &Bucket) -> BucketObstacle {
+    let reason = "has ACLs enabled, and the ACLs of its objects do not replicate; grant access with a bucket policy";
+    BucketObstacle { bucket: bucket.name.to_string(), reason: reason.to_owned(), is_warning: true }
 }
 
 fn of_rule_to_region(source: &Bucket, rule: &ReplicationRule) -> BucketObstacle {

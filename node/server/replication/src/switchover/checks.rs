@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use tokio::sync::mpsc;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::lifecycle::sites::shared_entry;
-use vaultaire_proto::catalog::{CatalogError, queries};
+use vaultaire_proto::catalog::{CatalogError, ListedVersion, queries};
+use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::row::{Bucket, BucketPhase, replication};
 use vaultaire_proto::site::call::SiteCondition;
 use vaultaire_proto::{BucketId, TimeMs};
@@ -14,6 +15,7 @@ use vaultaire_runtime::admin::{ListOpenUploadsResponse, ReplicationLink};
 use vaultaire_runtime::replication::backlog::{self, Backlog};
 use vaultaire_runtime::replication::comparison::Comparison;
 
+use crate::regions::listing::{LocalListing, PAGE};
 use crate::regions::{ReplicationContext, compare, moving, status, stored_switchovers};
 use crate::sites::condition;
 use crate::sites::entries::{FRESH, Roster, STALE};
@@ -148,6 +150,10 @@ impl Scope<'_> {
             return Ok(Comparison { has_compared_attributes: true, ..Comparison::default() });
         }
 
+        if self.bucket.is_none() && self.ctx.reader.are_acls_enabled(bucket) {
+            self.check_object_acls(bucket).await?;
+        }
+
         let name = bucket.name.as_str();
         let mut rules = compare::rules_to(self.ctx, bucket, self.to).await?;
         rules.retain(|rule| self.covers(name, rule.destination.as_str()));
@@ -183,6 +189,32 @@ impl Scope<'_> {
             .iter()
             .any(|(_, recovery_point)| recovery_point.bucket == bucket.id);
         Err(if receives { Obstacle::Converging(why) } else { Obstacle::Permanent(why) })
+    }
+
+    /// Fails if a current object has an ACL. ACLs do not replicate, so its grantees would lose their access.
+    async fn check_object_acls(&self, bucket: &Bucket) -> Result<(), Obstacle> {
+        let catalog = self.ctx.proposer.catalog();
+        let listing = LocalListing { catalog, bucket: bucket.id, reader: None };
+
+        let mut after = None;
+        loop {
+            let page = listing.versions("", after, PAGE).await?;
+            if let Some(listed) = page.versions.iter().find(|one| one.latest && has_acl(one)) {
+                return Err(Obstacle::Permanent(format!(
+                    "objects of {} have ACLs, such as {:?}, which do not apply in {}. Grant that access \
+                     with a bucket policy and disable ACLs with PutBucketOwnershipControls, or accept \
+                     the difference with --no-verify",
+                    bucket.name,
+                    listed.key.as_str(),
+                    self.to
+                )));
+            }
+
+            after = page.next();
+            if after.is_none() {
+                return Ok(());
+            }
+        }
     }
 
     async fn is_still_shared(&self, bucket: &Bucket) -> Result<bool, Error> {
@@ -259,6 +291,10 @@ impl Scope<'_> {
         }
         Ok(())
     }
+}
+
+fn has_acl(listed: &ListedVersion) -> bool {
+    matches!(&listed.entry, VersionEntry::Object(version) if version.attributes.guards.acl.is_some())
 }
 
 /// The first way in which the site `to` would serve or protect the clients' objects differently.

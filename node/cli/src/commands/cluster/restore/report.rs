@@ -73,9 +73,10 @@ fn metadata_text(restored: &Restored) -> String {
         )
     });
     format!(
-        "Restored node {node} of the cluster as it was at {until}. Access keys, policies, locks, versioning and \
-         lifecycle rules are also as of that time, including any that were removed later: review them. Multipart uploads \
-         that were completed later are open again: list them with `aws s3api list-multipart-uploads`.{}",
+        "Restored node {node} of the cluster as it was at {until}. Access keys, policies, ACLs, share links, locks, \
+         versioning and lifecycle rules are also as of that time, including any that were removed later: review them. \
+         Multipart uploads that were completed later are open again: list them with \
+         `aws s3api list-multipart-uploads`.{}",
         newer.unwrap_or_default()
     )
 }

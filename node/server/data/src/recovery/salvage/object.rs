@@ -7,7 +7,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::row::{Bucket, Versioning};
-use vaultaire_proto::{Consistency, ObjectKey};
+use vaultaire_proto::{Consistency, ObjectKey, TimeMs, VersionId};
 use vaultaire_router::salvage::{Destination, FoundBlob};
 use vaultaire_runtime::admin;
 use vaultaire_storage::envelope::WriteKind;
@@ -24,6 +24,12 @@ const CHOOSE: &str = "choose with --content";
 
 /// The most contents of one key that an answer lists.
 const LISTED_MAX: usize = 100;
+
+/// The most tombstones of one key that are examined, newest first.
+const TOMBSTONES_MAX: usize = 32;
+
+/// The node that took an upload may have a later clock than the one that gave the version its ID.
+const CLOCK_DIFFERENCE_MS: u64 = 1000;
 
 enum SalvageOutcome {
     Salvaged,
@@ -180,6 +186,12 @@ impl Salvage<'_> {
             return Ok(outcome);
         }
 
+        if !may_undelete && !self.is_chosen() && self.may_be_deleted(key, content).await? {
+            let why = "this or a later version was deleted by its version ID; --allow-stale salvages \
+                it if the command names this key";
+            return Ok(SalvageOutcome::Unrecovered(why.to_owned()));
+        }
+
         if let Some(failure) = source_failure.filter(|_| !request.allow_stale) {
             return Ok(SalvageOutcome::Unrecovered(format!(
                 "the source bucket may have this key, and cannot be checked ({failure}); if the \
@@ -214,6 +226,23 @@ impl Salvage<'_> {
         }
 
         self.create(Destination { bucket, key, replaced }, content, pieces).await
+    }
+
+    /// Whether a tombstone may be for this content. Labels lack the version ID, so the times are compared.
+    async fn may_be_deleted(&self, key: &ObjectKey, content: &Content) -> Result<bool, Error> {
+        let catalog = self.ctx.proposer.catalog();
+        let shard = content.newest().location.key.shard;
+        let start = Some((key.clone(), VersionId::from_bytes([u8::MAX; VersionId::ENCODED_LEN])));
+        let newest =
+            queries::tombstones(catalog, FRESH, shard, self.bucket.id, start, TOMBSTONES_MAX)
+                .await?;
+
+        let earliest = TimeMs(content.began_ms().saturating_sub(CLOCK_DIFFERENCE_MS));
+        Ok(newest.iter().any(|tombstone| {
+            tombstone.key == *key
+                && !tombstone.removal.is_of_marker()
+                && tombstone.version.time() >= Some(earliest)
+        }))
     }
 
     /// Compares the content with the key's present state. `None`: that state is no reason to skip the key.
@@ -393,7 +422,10 @@ impl Salvage<'_> {
             return Ok(Some("an unexamined blob"));
         }
 
-        Ok(self.is_replicated(found).await?.then_some("another region"))
+        Ok(self
+            .is_replicated(found)
+            .await?
+            .then_some("another region, or the object may be deleted there"))
     }
 
     async fn is_replicated(&self, found: &Candidate) -> Result<bool, Error> {
