@@ -82,6 +82,8 @@ def test_setup_makes_a_cluster_of_three_tls_nodes_in_seven_commands(network, pac
     wrong = join[:-1] + ("1" if join.endswith("0") else "0")
     assert "token" in two.refusal(wrong.replace("HOST", two.name).replace("DIR", "/mnt/disk1"))
     assert "does not lead to this" in two.refusal(join.replace("HOST", three.name).replace("DIR", "/mnt/disk1"))
+    two.run("echo '127.0.1.1 node-2' >> /etc/hosts")
+    assert "loopback address" in two.refusal(join.replace("HOST", "node-2").replace("DIR", "/mnt/disk1"))
     assert two.run(SNAPSHOT) == before
 
     for machine in (two, three):
@@ -123,6 +125,7 @@ def test_setup_of_one_node_can_be_repeated_extended_and_restored(network, packag
 
     machine.run("mkdir -p /srv/full/vaultaire /srv/closed/disk; touch /srv/full/vaultaire/mine; chmod 700 /srv/closed")
     machine.run("mkdir /srv/unmounted; echo '/dev/absent /srv/unmounted ext4 noauto' > /etc/fstab")
+    machine.run("mkdir /srv/forgotten /srv/read-only; mount -t tmpfs -o ro tmpfs /srv/read-only")
     before = machine.run(SNAPSHOT)
     for command, cause in [
         ("vaultaire setup", "--name"),
@@ -130,6 +133,8 @@ def test_setup_of_one_node_can_be_repeated_extended_and_restored(network, packag
         (f"{setup} --disk /mnt/disk1/", "twice"),
         (f"{setup} --disk /srv/unmounted", "not mounted"),
         (f"{setup} --data-dir /srv/unmounted/metadata", "not mounted"),
+        (f"{setup} --disk /srv/forgotten", "on the root file system"),
+        (f"{setup} --disk /srv/read-only", "Read-only"),
         (f"{setup} --disk /tmp", "hides /tmp"),
         (f"{setup} --disk /srv/full", "mine"),
         (f"{setup} --disk /srv/closed/disk", "cannot enter"),
@@ -219,6 +224,21 @@ def test_setup_takes_a_certificate_and_adds_a_disk(network, package):
     # The first node of a cluster knows no peer, and must not create a second cluster after the loss of everything.
     machine.run("systemctl stop vaultaire; rm -r /mnt/disk1/* /mnt/disk2/*")
     assert "set up before" in machine.refusal("vaultaire setup")
+
+
+def test_setup_refuses_a_disk_of_an_earlier_cluster(network, package):
+    machine = installed(network, package, 1, disks=2)
+    setup = f"vaultaire setup --name {machine.name} --disk /mnt/disk1"
+    machine.run(f"{setup} --disk /mnt/disk2")
+    machine.run("systemctl disable --now vaultaire; rm -r /etc/vaultaire/* /var/lib/vaultaire/* /mnt/disk1/*")
+    machine.run(setup)
+
+    before = machine.run(f"cat {CONFIG_FILE}")
+    assert "holds data of cluster" in machine.refusal("vaultaire setup --disk /mnt/disk2")
+    assert machine.run(f"cat {CONFIG_FILE}") == before
+
+    machine.run(f"""sed -i 's|^paths = \\[|&"/mnt/disk2/vaultaire", |' {CONFIG_FILE}""")
+    assert "holds data of cluster" in machine.refusal("vaultaire config check")
 
 
 @pytest.mark.soak

@@ -183,7 +183,7 @@ fn dispatch(cli: Cli) -> Result<(), Error> {
         Command::Dev(args) => run_node(|| dev::run(args, output)),
         Command::Server(args) => run_node(|| server::run(args, output)),
         Command::Setup(args) => run_command(setup::run(*args, output)),
-        Command::Config(args) => config::run(args, output),
+        Command::Config(args) => run_command(config::run(args, output)),
         Command::Info(target) => run_command(info::run(target, output)),
         Command::Console(args) => run_command(console::run(args, output)),
         Command::Verify(args) => run_command(verify::run(args, output)),

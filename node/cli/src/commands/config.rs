@@ -12,7 +12,7 @@ use vaultaire_runtime::config::tls;
 use crate::installation;
 use crate::output::Output;
 use crate::process::account::Account;
-use crate::process::{preflight, systemd};
+use crate::process::{membership, preflight, systemd};
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -29,7 +29,7 @@ enum Command {
     },
 }
 
-pub fn run(args: Args, output: Output) -> Result<(), Error> {
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let Command::Check { file } = args.command;
     let file = file.or_else(installation::config_file);
     let file = file.unwrap_or_else(|| installation::CONFIG_FILE.into());
@@ -40,6 +40,7 @@ pub fn run(args: Args, output: Output) -> Result<(), Error> {
     tls::load_for_http(&settings)?;
 
     let mut warnings = preflight::check_disks(&settings)?;
+    membership::ensure_own_disks(&settings).await?;
     check_connections(&mut settings)?;
 
     // Another program may use the ports until the node starts, so these are only warnings.

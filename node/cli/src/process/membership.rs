@@ -47,10 +47,19 @@ pub async fn ensure_no_cluster(settings: &Settings) -> Result<(), Error> {
         )));
     }
 
-    // Disks only: the credentials of a cloud may be readable only by the service, whose start checks it.
+    sources::ensure_unclaimed(&without_clouds(settings)).await
+}
+
+/// Fails if a disk belongs to another cluster than the node.
+pub async fn ensure_own_disks(settings: &Settings) -> Result<(), Error> {
+    sources::ensure_of_own_cluster(&without_clouds(settings)).await
+}
+
+/// The credentials of a cloud may be readable only by the service, whose start checks the cloud.
+fn without_clouds(settings: &Settings) -> Settings {
     let mut local = settings.clone();
     local.backends.retain(|named| named.kind().is_of_node());
-    sources::ensure_unclaimed(&local).await
+    local
 }
 
 pub fn allow_founding(config: &Path) -> Result<Settings, Error> {

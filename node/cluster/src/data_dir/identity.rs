@@ -303,6 +303,12 @@ impl DataDir {
     }
 }
 
+/// The cluster that a directory belongs to, without locking the directory.
+pub fn cluster(path: &Path) -> Result<Option<ClusterId>, Error> {
+    let identity = checked_json::read::<Identity>(&path.join(IDENTITY))?;
+    identity.map(|identity| identity.cluster(path)).transpose()
+}
+
 /// Whether a node has served from this directory. A directory that [`DataDir::lock`] would refuse is an
 /// error. One that this user may not read counts as having served.
 pub fn has_served(path: &Path) -> Result<bool, Error> {

@@ -36,12 +36,14 @@ pub async fn apply(plan: &Plan) -> Result<(), Error> {
         Membership::CreateCluster => create_cluster(settings)?,
         Membership::Join { member, token } => join(settings, member, token).await?,
     }
-    write_config(plan)?;
 
+    // A directory that cannot be created must not get into the configuration.
     let account = plan.account.clone().map_or_else(Account::create_for_service, Ok)?;
     for directory in &plan.directories {
         give_directory(directory, &account)?;
     }
+    write_config(plan)?;
+
     if let (Membership::Join { .. }, Some(file)) = (&plan.membership, &settings.secrets_file) {
         account.take(file)?;
     }

@@ -3,6 +3,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{Access, access};
 use vaultaire_cluster::data_dir::identity::{self, DataDirState};
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::config::settings::Settings;
@@ -39,9 +40,11 @@ pub fn to_give(
 
         if directory == settings.data_dir {
             needed.extend((!is_owned || state != DataDirState::Started).then_some(directory));
-        } else if directory.exists() || is_given(&directory) || settings.data_dir.starts_with(above)
-        {
+        } else if directory.exists() || settings.data_dir.starts_with(above) {
             needed.extend((!is_owned).then_some(directory));
+        } else if is_given(&directory) {
+            ensure_own_file_system(&directory, above)?;
+            needed.push(directory);
         } else if state == DataDirState::Started
             && (!above.exists() || device(above) == device(Path::new("/")))
         {
@@ -56,7 +59,30 @@ pub fn to_give(
             needed.push(directory);
         }
     }
+
+    needed.iter().try_for_each(|directory| ensure_writable(directory))?;
     Ok(needed)
+}
+
+/// If the disk were mounted later, it would hide the objects that were stored meanwhile.
+fn ensure_own_file_system(directory: &Path, mount_point: &Path) -> Result<(), Error> {
+    if device(mount_point) != device(Path::new("/")) {
+        return Ok(());
+    }
+
+    Err(Error::Unmet(format!(
+        "{} is on the root file system: mount its disk. To use the root file system, create {} and \
+         repeat the command",
+        mount_point.display(),
+        directory.display()
+    )))
+}
+
+fn ensure_writable(directory: &Path) -> Result<(), Error> {
+    let Some(nearest) = directory.ancestors().find(|above| above.exists()) else { return Ok(()) };
+
+    access(nearest, Access::WRITE_OK)
+        .map_err(|error| Error::file("write to", nearest, error.into()))
 }
 
 fn check_directories(directories: &[PathBuf], account: Option<&Account>) -> Result<(), Error> {

@@ -1,10 +1,11 @@
 //! Decides what `vaultaire setup` has to do, and makes all checks that are possible without a change.
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::process::geteuid;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::time::timeout;
 use vaultaire_cluster::data_dir::identity::{self, DataDirState};
 use vaultaire_cluster::error::Error;
@@ -65,6 +66,7 @@ impl Plan {
         let state = identity::state(&settings.data_dir)?;
         let directories =
             directories::to_give(options, &settings, state, account.as_ref(), &mut warnings)?;
+        membership::ensure_own_disks(&settings).await?;
         check_addresses(&settings)?;
 
         let authority =
@@ -113,14 +115,14 @@ impl Plan {
             Membership::CreateCluster => steps.push("create a new cluster".to_owned()),
             Membership::Join { member, .. } => steps.push(format!("join the cluster of {member}")),
         }
-        if self.config.is_changed() {
-            steps.push(format!("write {CONFIG_FILE}"));
-        }
         if self.account.is_none() {
             steps.push(format!("create the user {SERVICE_USER}"));
         }
         for directory in &self.directories {
             steps.push(format!("give {} to the user {SERVICE_USER}", directory.display()));
+        }
+        if self.config.is_changed() {
+            steps.push(format!("write {CONFIG_FILE}"));
         }
         steps.extend(self.certificate.step());
         if self.drop_in.is_some() {
@@ -166,6 +168,7 @@ async fn choose_membership(
         _ if state != DataDirState::Unused || options.for_restore => Ok(Membership::Keep),
         Some((member, token)) => {
             ensure_own_name(settings).await?;
+            ensure_name_is_shared(settings, &member).await?;
             Ok(Membership::Join { member, token })
         }
         None => {
@@ -212,6 +215,26 @@ async fn ensure_own_name(settings: &Settings) -> Result<(), Error> {
          machines can reach it by that name, add the name to /etc/hosts with a local address",
         peer.advertise
     )))
+}
+
+/// Debian maps a machine's short name to a loopback address in /etc/hosts, and other machines seldom know that name.
+async fn ensure_name_is_shared(settings: &Settings, member: &str) -> Result<(), Error> {
+    let Some(peer) = &settings.peer else { return Ok(()) };
+    let host = host_of(&peer.advertise);
+    let is_full_name = host.contains('.') && host.parse::<IpAddr>().is_err();
+
+    if is_full_name || !is_loopback(&peer.advertise).await || is_loopback(member).await {
+        return Ok(());
+    }
+
+    Err(Error::Usage(format!(
+        "{host} is a loopback address on this machine, so the other nodes may not reach it: give \
+         the full host name or the IP address with --name"
+    )))
+}
+
+async fn is_loopback(address: &str) -> bool {
+    lookup_host(address).await.is_ok_and(|mut found| found.all(|one| one.ip().is_loopback()))
 }
 
 fn ensure_same_cluster(token: &Token, settings: &Settings) -> Result<(), Error> {

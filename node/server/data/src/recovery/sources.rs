@@ -158,6 +158,22 @@ pub async fn ensure_unclaimed(settings: &Settings) -> Result<(), Error> {
     )))
 }
 
+/// Fails if a backend belongs to another cluster than the data directory, which would stop the node's start.
+pub async fn ensure_of_own_cluster(settings: &Settings) -> Result<(), Error> {
+    let Ok(Some(own)) = identity::cluster(&settings.data_dir) else { return Ok(()) };
+
+    let mut owners = owners(settings).await.0;
+    owners.remove(&own.to_string());
+
+    match owners.pop_first() {
+        Some((cluster, place)) => Err(Error::Unmet(format!(
+            "backend {place} holds data of cluster {cluster}, and this node belongs to {own}. Mount \
+             the right disk, or empty that directory if its data is no longer needed"
+        ))),
+        None => Ok(()),
+    }
+}
+
 /// Each cluster with one of its backends, and the backends that could not be read.
 async fn owners(settings: &Settings) -> (BTreeMap<String, String>, Vec<String>) {
     let mut owners = BTreeMap::new();
