@@ -150,9 +150,8 @@ def everything(session: Session) -> None:
 
 def soak(session: Session, keywords: Sequence[str]) -> None:
     for release in releases.UPGRADED_FROM:
-        if not keywords or any(
-            word in f"test_upgrade[{release}] test_upgrade_of_sites[{release}]" for word in keywords
-        ):
+        users = f"test_upgrade[{release}] test_upgrade_of_sites[{release}] test_upgrade_of_the_package_from_{release}"
+        if not keywords or any(word in users for word in keywords):
             session.step(f"build release {release}", partial(releases.build, release))
 
     if not keywords:
