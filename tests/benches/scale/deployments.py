@@ -20,6 +20,7 @@ NODES = 3
 READY_MAX_S = 120
 STOP_MAX_S = 120
 COMMAND_MAX_S = 3600
+MINIO_RECONNECT_S = 25
 LOCALHOST = "127.0.0.1"
 # In a container, MinIO refuses loopback addresses for a cluster. This one exists only in our namespace.
 OWN_HOST = "192.0.2.1"
@@ -261,6 +262,10 @@ class Minio(Deployment):
         for address in self.addresses:
             self.spawn([program, "server", "--quiet", "--address", address, *drives], variables)
         self.wait_until_writable()
+
+        # MinIO accepts writes with a quorum of its drives, and connects to the others periodically.
+        if self.nodes > 1:
+            time.sleep(MINIO_RECONNECT_S)
 
 
 class SeaweedFs(Deployment):
