@@ -19,6 +19,10 @@ pub struct DemoCalendar {
     pub is_over: bool,
     /// The demonstration's objects are tiny, so pages say that they show sizes and costs scaled up.
     pub is_enlarged: bool,
+    /// All events of a simulated day have the same time. The model's forecasts depend on seconds, which would
+    /// otherwise depend on the machine's speed.
+    #[serde(default)]
+    pub stops_clock: bool,
     /// One for each day that has begun, oldest first.
     pub skips: Vec<Skip>,
 }
@@ -34,6 +38,16 @@ pub struct Skip {
 impl DemoCalendar {
     /// The time of the log at a time of the cluster.
     pub fn log_time(&self, time: TimeMs) -> TimeMs {
+        let past = self.skips_until(time);
+        let is_stopped = self.stops_clock && past.len() as u64 <= self.days;
+
+        match past.last() {
+            Some(skip) if is_stopped => TimeMs(skip.to_ms),
+            Some(_) | None => self.running_time(time),
+        }
+    }
+
+    fn running_time(&self, time: TimeMs) -> TimeMs {
         match self.skips_until(time).last() {
             Some(skip) => TimeMs(skip.to_ms.saturating_add(time.0 - skip.at_ms)),
             None => time,
@@ -75,6 +89,11 @@ impl LogClock {
         self.calendar().map_or(time, |calendar| calendar.log_time(time))
     }
 
+    /// Like `of`, but advances within a simulated day too, for names that must be unique and ordered.
+    pub fn running(self, time: TimeMs) -> TimeMs {
+        self.calendar().map_or(time, |calendar| calendar.running_time(time))
+    }
+
     /// The lifetime of a restored copy is counted in days of the access log, even while those pass faster.
     pub fn renewal(self, time: Range<TimeMs>) -> Renewal {
         let at_s = self.of(time.start).0 / 1000;
@@ -105,7 +124,7 @@ mod tests {
     fn two_days() -> DemoCalendar {
         let skips = [(1000, 50_000), (3000, 90_000), (9000, 130_000)];
         let skips = skips.map(|(at_ms, to_ms)| Skip { at_ms, to_ms }).to_vec();
-        DemoCalendar { days: 2, is_over: false, is_enlarged: true, skips }
+        DemoCalendar { days: 2, is_enlarged: true, skips, ..DemoCalendar::default() }
     }
 
     #[test]
@@ -113,6 +132,13 @@ mod tests {
         let told = [500, 1000, 2999, 3000, 8000].map(|at| two_days().log_time(TimeMs(at)).0);
         assert_eq!(told, [500, 50_000, 51_999, 90_000, 95_000]);
         assert_eq!(LogClock::TRUE.of(TimeMs(77)), TimeMs(77));
+    }
+
+    #[test]
+    fn a_stopped_clock_runs_again_after_the_last_day() {
+        let calendar = DemoCalendar { stops_clock: true, ..two_days() };
+        let told = [500, 2999, 8000, 9500].map(|at| calendar.log_time(TimeMs(at)).0);
+        assert_eq!(told, [500, 50_000, 90_000, 130_500]);
     }
 
     #[test]

@@ -32,7 +32,14 @@ pub struct Calendar {
 impl Calendar {
     pub fn create(folder: &Path, is_enlarged: bool) -> Result<Self, Error> {
         let file = folder.join(FILE);
-        let content = DemoCalendar { days: SIMULATED_DAYS, is_enlarged, ..DemoCalendar::default() };
+
+        // The adoption demo, which is not enlarged, needs a running clock for its simulated provider.
+        let content = DemoCalendar {
+            days: SIMULATED_DAYS,
+            is_enlarged,
+            stops_clock: is_enlarged,
+            ..DemoCalendar::default()
+        };
         files::write_json(&file, &content, Readers::Everyone)?;
 
         Ok(Self { file, content, start_day: SystemClock.now().0 / 1000 / DAY_S })

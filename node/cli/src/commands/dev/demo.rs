@@ -109,15 +109,17 @@ impl Demo {
                 enable_tiering(&client, &other, &TIERS_OF_CONTRACTS).await?;
             }
 
+            // The plan must not race with the day's requests, or it would see some of them.
+            if today > 0 {
+                day_end.wait_for_tiering(began_s).await;
+            }
+
             let mut requests = CONTRACTS.run_day(today, &contracts).await?;
             for workload in &WORKLOADS {
                 requests += workload.run_day(today, &bucket).await?;
             }
 
             day_end.wait_for_log(began_s, requests).await;
-            if today > 0 {
-                day_end.wait_for_tiering(began_s).await;
-            }
             if today > 0 && today.is_multiple_of(REPORT_EVERY_DAYS) {
                 report(&client, today).await;
             }

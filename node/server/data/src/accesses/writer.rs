@@ -110,7 +110,7 @@ impl AccessLogWriter {
     }
 
     fn next_name(&self, prefix: &str, kind: &str) -> String {
-        let now = self.notes.clock.of(self.clock.now());
+        let now = self.notes.clock.running(self.clock.now());
         format!("{prefix}{}.{kind}", part_name(now, self.run, self.stored + 1))
     }
 
