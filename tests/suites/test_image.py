@@ -174,7 +174,7 @@ def container(job, tmp_path):
 def test_image_serves_as_its_user_with_a_read_only_root(container):
     with container.running():
         assert Path(f"/proc/{container.process.pid}").stat().st_uid == 65532
-        assert "Read-only file system" in container.execute("sh", "-c", "! touch /tmp/file 2>&1")
+        assert "Read-only file system" in container.execute("sh", "-c", "! env -u TMPDIR mktemp 2>&1")
         assert container.execute("mktemp", "--dry-run").startswith(f"{container.volume_path}/")
 
         key = container.vaultaire("access-key", "create", "--name", "admin")

@@ -74,6 +74,13 @@ pub async fn print(plan: &Plan, output: Output) -> Result<(), Error> {
         client.call(admin::NoteRecoverySecretRequest {}).await?;
         std::fs::remove_file(&marker).map_err(|source| Error::file("remove", &marker, source))?;
     }
+
+    if !is_member {
+        let why = "the join is not complete, and continues in the background. A large cluster needs \
+            longer to send its metadata. `vaultaire info` on another node shows whether the cluster \
+            can reach this one";
+        return Err(Error::Unmet(why.to_owned()));
+    }
     Ok(())
 }
 
@@ -119,11 +126,7 @@ async fn first_credentials(client: &Client) -> Result<FirstCredentials, Error> {
 
 fn to_text(summary: &Summary, settings: &Settings) -> String {
     let Summary { node_name, s3_url, console_url, .. } = summary;
-    let state = if summary.is_member {
-        "is running"
-    } else {
-        "is running, and still receives the metadata; `vaultaire cluster members` shows the progress"
-    };
+    let state = if summary.is_member { "is running" } else { "is running, but is still joining" };
 
     let mut text = format!(
         "{node_name} {state}.\n\n  S3 endpoint      {s3_url}\n  Console          {console_url}\n"
