@@ -186,6 +186,8 @@ pub enum AttributesKept {
 pub struct Capabilities {
     pub write_once: WriteOnce,
     pub attributes: AttributesKept,
+    /// Whether the store can restart without its volume, and then accept writes into an empty bucket of the same name.
+    pub may_start_empty: bool,
 }
 
 /// How an archived blob is to be restored.

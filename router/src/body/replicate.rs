@@ -36,9 +36,9 @@ pub async fn put(
         let body_failed = Arc::new(AtomicBool::new(false));
         let failure_flag = Arc::clone(&body_failed);
         let body = body.inspect_err(move |_| failure_flag.store(true, Ordering::Relaxed)).boxed();
-        let stored = only.put(key, attributes, size_bytes, body).await;
+        let stored = put_copy(&**only, key, attributes, size_bytes, body).await;
         let blamed = (!body_failed.load(Ordering::Relaxed)).then(|| only.id());
-        return stored.map(|stored| stored.size_bytes).map_err(|error| (blamed, error));
+        return stored.map_err(|error| (blamed, error));
     }
     let stored: Mutex<Vec<Arc<dyn Backend>>> = Mutex::default();
     let (senders, bodies): (Vec<_>, Vec<_>) =
@@ -48,8 +48,8 @@ pub async fn put(
         async move {
             let mut body = body;
             let body = futures::stream::poll_fn(move |context| body.poll_recv(context)).boxed();
-            let written = backend.put(key, attributes, size_bytes, body).await;
-            let size = written.map_err(|error| (Some(backend.id()), error))?.size_bytes;
+            let written = put_copy(&**backend, key, attributes, size_bytes, body).await;
+            let size = written.map_err(|error| (Some(backend.id()), error))?;
             stored.lock().push(Arc::clone(backend));
             Ok::<u64, Failure>(size)
         }
@@ -69,6 +69,23 @@ pub async fn put(
         undo(stored.into_inner(), key).await;
     }
     outcome
+}
+
+/// Writes one copy and returns its size. A copy in a store that runs without its volume would vanish when the volume
+/// returns, and a new blob has no other source. So the store must show its identity after the write.
+async fn put_copy(
+    backend: &dyn Backend,
+    key: &BackendKey,
+    attributes: &BlobAttributes,
+    size_bytes: Option<u64>,
+    body: ByteStream,
+) -> Result<u64, StorageError> {
+    let stored = backend.put(key, attributes, size_bytes, body).await?;
+
+    if backend.capabilities().may_start_empty {
+        backend.identify().await?;
+    }
+    Ok(stored.size_bytes)
 }
 
 /// Sends every chunk to every backend. A failed body fails every write. A backend that takes no

@@ -59,6 +59,7 @@ use crate::config::{BackendConfig, StoreSettings};
 use crate::error::Error;
 use crate::identity::{ANY_GENERATION, Claim, ExpectedIdentity, Identity};
 use crate::outbound::observe::watch;
+use crate::provider::Provider;
 use crate::space::Space;
 
 /// The most keys that an endpoint returns at once.
@@ -108,6 +109,7 @@ pub struct Cloud {
     deletes_versions: bool,
     keeps_versions: bool,
     store_names: bool,
+    may_start_empty: bool,
     identity: Identity,
     /// When the identity was last verified. `None`: never, or a later response has contradicted it.
     verified_at: Mutex<Option<Instant>>,
@@ -204,6 +206,10 @@ impl Cloud {
             let reason = format!("the prefix cannot be used: {error}");
             return Err(Error::Config { name, reason });
         }
+
+        // The name of a known provider rules out a store that its users run themselves.
+        let may_start_empty =
+            kind == BackendKind::S3 && Provider::of_url(&location.endpoint) == Provider::Unknown;
         Ok(Self {
             id,
             name,
@@ -215,6 +221,7 @@ impl Cloud {
             deletes_versions: settings.delete_versions,
             keeps_versions: settings.keeps_versions,
             store_names: settings.store_names,
+            may_start_empty,
             identity,
             verified_at: Mutex::default(),
             has_failed_write: AtomicBool::new(false),
@@ -392,7 +399,7 @@ impl Backend for Cloud {
             false => WriteOnce::Checked,
         };
         let attributes = if self.store_names { AttributesKept::Yes } else { AttributesKept::No };
-        Capabilities { write_once, attributes }
+        Capabilities { write_once, attributes, may_start_empty: self.may_start_empty }
     }
 
     async fn put(

@@ -108,7 +108,11 @@ impl Backend for Disk {
     }
 
     fn capabilities(&self) -> Capabilities {
-        Capabilities { write_once: WriteOnce::Atomic, attributes: AttributesKept::No }
+        Capabilities {
+            write_once: WriteOnce::Atomic,
+            attributes: AttributesKept::No,
+            may_start_empty: false,
+        }
     }
 
     async fn put(

@@ -191,7 +191,11 @@ impl Backend for Memory {
     }
 
     fn capabilities(&self) -> Capabilities {
-        Capabilities { write_once: WriteOnce::Atomic, attributes: AttributesKept::Yes }
+        Capabilities {
+            write_once: WriteOnce::Atomic,
+            attributes: AttributesKept::Yes,
+            may_start_empty: false,
+        }
     }
 
     async fn put(

@@ -209,7 +209,7 @@ impl Backend for PeerBackend {
                 (WriteOnce::Checked, AttributesKept::No)
             }
         };
-        Capabilities { write_once, attributes }
+        Capabilities { write_once, attributes, may_start_empty: self.kind == BackendKind::S3 }
     }
 
     async fn put(

@@ -34,7 +34,7 @@ const SETTLES_WITHIN: Duration = Duration::from_secs(10);
 const START_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// A store can restart without its volume and offer an empty bucket of the same name. Writes notice that within this
-/// time, for one request.
+/// time, for one request. That suffices for moves, whose sources are kept; the router confirms each upload itself.
 const TRUSTED_FOR: Duration = Duration::from_secs(60);
 
 static KEY: LazyLock<BackendKey> =
