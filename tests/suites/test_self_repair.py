@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 
 import pytest
+from botocore.exceptions import ClientError
 
 from cluster import ACCESS_KEY, BUCKET, wait_until
 from harness import MIB
@@ -265,6 +266,41 @@ def test_a_copy_in_a_bucket_without_its_identity_does_not_release_its_source(mou
     eventually(lambda: node.problems("objects_unreadable"), bool, "the problem of the released object")
     eventually(lambda: node.blob_files(2 * MIB), lambda files: not files, "the repair from the second source")
     assert node.s3.get_object(Bucket=BUCKET, Key="kept")["Body"].read() == body
+
+
+def test_no_upload_is_acknowledged_into_a_bucket_without_its_identity(mounted_site):
+    store, section = mounted_site.minio()
+    node = mounted_site.one_node(disks=1, sections=section)
+    write_to_cloud(node)
+    node.put("before", MIB)
+
+    store.delete_object(Bucket="cold", Key="identity.json")
+    with pytest.raises(ClientError):
+        node.put("after", MIB)
+
+
+def test_one_missing_copy_in_a_cloud_leads_to_the_others(mounted_site):
+    store, section = mounted_site.minio()
+    node = mounted_site.one_node(disks=1, sections=section)
+    write_to_cloud(node)
+    scrubbed = 'vaultaire_scrub_progress_percent{backend="cold"} 100'
+    wait_until(lambda: scrubbed in http_get(node.http, "/metrics"), "the first scrub")
+
+    for index in range(5):
+        node.put(f"photo-{index}", 2 * MIB)
+    for one in store.list_objects_v2(Bucket="cold")["Contents"]:
+        if one["Size"] >= 2 * MIB:
+            store.delete_object(Bucket="cold", Key=one["Key"])
+
+    with pytest.raises(ClientError):
+        node.s3.get_object(Bucket=BUCKET, Key="photo-0")
+    wait_until(lambda: "vaultaire_unreadable_blobs 5" in http_get(node.http, "/metrics"), "the count of all losses")
+
+
+def write_to_cloud(node):
+    node.stop()
+    node.config.write_text(node.config.read_text().replace('write_to = ["hot"]', 'write_to = ["cold"]'))
+    node.start()
 
 
 def test_the_loss_of_one_of_two_disks_stays_a_problem(mounted_site):

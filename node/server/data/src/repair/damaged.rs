@@ -21,7 +21,7 @@ use vaultaire_runtime::health::code::Code;
 use vaultaire_runtime::health::{CLUSTER, Problem};
 use vaultaire_storage::backoff::Backoff;
 
-use crate::backends::blob_check::UnresponsiveBackends;
+use crate::backends::blob_check::{CopyStatus, UnresponsiveBackends};
 use crate::backends::condition::{
     CopyCondition, interpret, is_in_cloud, is_on_disk, judge, read_whole,
 };
@@ -249,6 +249,7 @@ async fn replace(
 
     let status = read_whole(context, throttle, &blob, copy).await;
     let error = DiskError::of(&status);
+    let is_missing = matches!(status, CopyStatus::Missing);
     let condition = interpret(&context.registry, &blob, copy, status).await;
     if matches!(condition, CopyCondition::Unreadable(_))
         && attempts < UNREADABLE_MIN
@@ -287,6 +288,14 @@ async fn replace(
     let Some(BlobState::Live(owner)) = row.map(|row| row.state) else {
         return Ok(RepairOutcome::NothingToDo);
     };
+
+    // A cloud rarely loses one object alone. A loss that is known already must not cause listings again.
+    if is_missing
+        && is_in_cloud(&context.registry, copy)
+        && !damage_records::is_recorded(catalog, copy).await?
+    {
+        context.targets.damaged.request_scrub(copy.backend);
+    }
     if let Some(error) = error {
         errors.count(context, copy, blob.size_bytes, error).await?;
     }

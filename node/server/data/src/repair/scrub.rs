@@ -45,8 +45,6 @@ pub struct Scrubber {
     every: Duration,
     file: PassFile,
     samples: Samples,
-    /// The backends whose pass was requested on this node, which completes it even if it is not the leader.
-    requested: BTreeSet<BackendId>,
     /// The clouds for which this process has begun a pass.
     listed_clouds: BTreeSet<BackendId>,
     throttles: BTreeMap<BackendId, Arc<Throttle>>,
@@ -59,7 +57,6 @@ impl Scrubber {
             every,
             file: PassFile::open(data_dir),
             samples: Samples::new(RECHECK_BYTES_PER_SECOND),
-            requested: BTreeSet::new(),
             listed_clouds: BTreeSet::new(),
             throttles: BTreeMap::new(),
             failures: WorkerFailures::default(),
@@ -74,10 +71,7 @@ impl Scrubber {
                 self.file.require_recheck(disk, now);
             }
         }
-        for backend in context.targets.damaged.take_scrub_requests() {
-            self.file.restart(backend, now);
-            self.requested.insert(backend);
-        }
+        self.take_requests(context);
         self.check_samples(context).await;
         self.report_rechecks(context);
 
@@ -90,15 +84,16 @@ impl Scrubber {
                     && !context.targets.is_failing(backend.id())
                     && context.targets.is_reachable(&context.registry, backend.id())
             }
-            false => leads_control || self.requested.contains(&backend.id()),
+            // The node that has noticed a loss completes the pass, even if it is not the leader.
+            false => leads_control || self.file.is_rechecking(backend.id()),
         };
         let ours = Vec::from_iter(context.registry.all().into_iter().filter(is_ours));
 
         let mut due = Vec::new();
         for backend in ours {
-            // While the node was stopped, a store may have lost data, or a requested pass may have been interrupted.
+            // While the node was stopped, a store may have lost data.
             if !backend.kind().is_of_node() && self.listed_clouds.insert(backend.id()) {
-                self.file.restart(backend.id(), now);
+                self.file.repeat(backend.id(), now, false);
             }
 
             if self.every.is_zero() && !self.file.is_rechecking(backend.id()) {
@@ -113,8 +108,9 @@ impl Scrubber {
         }
         self.failures.retain(|id| due.iter().any(|(backend, ..)| backend.id() == id));
 
-        // A step waits for its slowest page, and a routine page of large objects takes minutes.
-        if due.iter().any(|(_, pass, _)| pass.is_recheck) {
+        // A step waits for its slowest page, and a routine page of large objects takes minutes. A cloud gets no such
+        // priority, since it may refuse listings for any length of time.
+        if due.iter().any(|(backend, pass, _)| pass.is_recheck && backend.kind().is_of_node()) {
             due.retain(|(_, pass, _)| pass.is_recheck);
         }
 
@@ -148,6 +144,20 @@ impl Scrubber {
         // Reports are kept in memory, so after a restart the scrub must find those copies again.
         if !context.targets.damaged.has_open_reports() {
             self.file.save_if_due();
+        }
+    }
+
+    /// Schedules the check of each backend that has shown a sign of lost data.
+    fn take_requests(&mut self, context: &DataContext) {
+        let now = context.proposer.clock().now();
+        let requested = context.targets.damaged.take_scrub_requests();
+
+        for backend in requested.into_iter().filter_map(|id| context.registry.get(id).ok()) {
+            if backend.kind().is_of_node() {
+                self.file.restart(backend.id(), now);
+            } else if !self.every.is_zero() {
+                self.file.repeat(backend.id(), now, true);
+            }
         }
     }
 
@@ -209,6 +219,15 @@ impl Scrubber {
             );
             Problem::with_next_step(Code::CopiesInRepair, &name, &message)
         });
+
+        let mut clouds = context.registry.all();
+        clouds.retain(|one| !one.kind().is_of_node() && self.file.is_rechecking(one.id()));
+        let problems = problems.chain(clouds.iter().map(|cloud| {
+            let name = cloud.name();
+            let message =
+                format!("backend {name} may have lost data, and all its copies are being checked");
+            Problem::with_next_step(Code::CopiesInRepair, name, &message)
+        }));
         context.metrics.health.set("rechecks", Vec::from_iter(problems));
     }
 
@@ -253,7 +272,6 @@ impl Scrubber {
         }
         context.metrics.scrub_progress(backend.name(), pass.percent(shards), pass.ended_ms);
         if pass.ended_ms.is_some() {
-            self.requested.remove(&backend.id());
             let Pass { copies, bytes, damaged, .. } = pass;
             tracing::info!(
                 backend = backend.name(),

@@ -19,7 +19,7 @@ use vaultaire_storage::backend::Backend;
 use super::passes::Pass;
 use crate::backends::blob_check::{CopyStatus, UnresponsiveBackends};
 use crate::data::DataContext;
-use crate::repair::{copy_checks, for_at_most};
+use crate::repair::{copy_checks, damage_records, for_at_most};
 
 /// Copies per step, so that no disk waits long for another one.
 const PAGE: usize = 256;
@@ -186,7 +186,10 @@ async fn compare_epoch(
             Some((_, extent)) => *size_bytes >= extent.range().end,
             None => *size_bytes == row.size_bytes,
         };
+
+        // Recorded copies are left out, since they could fill the bounded queue of reports in every pass.
         if !found.get(&location.stored().key).is_some_and(is_whole)
+            && !damage_records::is_recorded(context.proposer.catalog(), location).await?
             && context.targets.damaged.report(location)
         {
             page.damaged = page.damaged.saturating_add(1);

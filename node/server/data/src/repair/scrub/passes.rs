@@ -28,9 +28,12 @@ pub struct Pass {
     pub copies: u64,
     pub bytes: u64,
     pub damaged: u64,
-    /// The disk has been failing or has lost many copies, so none of its copies counts as intact until the pass has ended.
+    /// The backend has been failing or has lost copies, so none of its copies counts as intact until the pass has ended.
     #[serde(default)]
     pub is_recheck: bool,
+    /// The copies that were checked already may have gone since, so another pass follows this one.
+    #[serde(default)]
+    pub is_repeated: bool,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -68,9 +71,13 @@ impl Pass {
     /// Continues with the next shard, or ends the pass.
     pub fn end_shard(&mut self, shards: u16, now: TimeMs) {
         self.after = None;
-        match self.shard >= shards {
-            true => self.ended_ms = Some(now.0),
-            false => self.shard = self.shard.saturating_add(1),
+
+        if self.shard < shards {
+            self.shard = self.shard.saturating_add(1);
+        } else if self.is_repeated {
+            *self = Self { is_recheck: self.is_recheck, ..Self::begin(now) };
+        } else {
+            self.ended_ms = Some(now.0);
         }
     }
 
@@ -120,6 +127,25 @@ impl PassFile {
     pub fn restart(&mut self, backend: BackendId, now: TimeMs) {
         let is_recheck = self.is_rechecking(backend);
         self.set(backend, Pass { is_recheck, ..Pass::begin(now) });
+    }
+
+    /// Has every copy checked after this moment. A pass under way is completed first, so that frequent requests cannot
+    /// keep it from reaching the last copies.
+    pub fn repeat(&mut self, backend: BackendId, now: TimeMs, is_recheck: bool) {
+        let running = self.saved.backends.get(&backend.0).filter(|pass| pass.ended_ms.is_none());
+        let mut pass = running.cloned().unwrap_or_else(|| Pass::begin(now));
+        pass.is_repeated = !pass.is_at_start();
+
+        if is_recheck && !pass.is_recheck {
+            pass.is_recheck = true;
+            self.save_at = Instant::now();
+        }
+        self.set(backend, pass);
+
+        // The progress since the last save may include reports that a restart would lose, but the repetition finds them.
+        if is_recheck {
+            self.save_if_due();
+        }
     }
 
     pub fn is_rechecking(&self, backend: BackendId) -> bool {

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 use vaultaire_proto::object::Location;
-use vaultaire_proto::{GroupId, NodeId, Operation};
+use vaultaire_proto::{BackendId, GroupId, NodeId, Operation, TimeMs};
 use vaultaire_router::place::{Accepts, Candidate, Disk, NodeLocation};
 use vaultaire_runtime::config::settings::GcSettings;
 use vaultaire_runtime::health::code::Code;
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::backends::disk::pack;
 
+use super::passes::PassFile;
 use super::{Scrubber, samples};
 use crate::garbage::tests::assert_reports_lasting_failure;
 use crate::repair::damage_records;
@@ -125,6 +126,27 @@ async fn a_restarted_node_goes_on_where_it_was() {
     std::fs::write(folder.path().join("scrub.json"), "damaged").unwrap();
     let mut anew = Scrubber::new(EVERY, Some(folder.path()));
     assert_eq!(pass(&mut anew, &world).await, [lost]);
+}
+
+#[test]
+fn frequent_requests_do_not_keep_a_pass_from_its_last_shard() {
+    const SHARDS: u16 = 3;
+    let backend = BackendId(1);
+    let mut file = PassFile::open(None);
+
+    let mut checked = Vec::new();
+    for step in 0..20 {
+        if step < 3 {
+            file.repeat(backend, TimeMs(step), false);
+        }
+
+        if let Some(mut pass) = file.pass(backend, TimeMs(step), EVERY) {
+            checked.push(pass.shard);
+            pass.end_shard(SHARDS, TimeMs(step));
+            file.set(backend, pass);
+        }
+    }
+    assert_eq!(checked, [1, 2, 3, 1, 2, 3]);
 }
 
 #[tokio::test(start_paused = true)]
