@@ -1,4 +1,4 @@
-//! Revokes site tokens, which admit a joining site, when their creator loses access. Join tokens of nodes do the same.
+//! Revokes site tokens, which admit a joining site, when their creator may have lost access. Join tokens of nodes do the same.
 //! A token is an access key. Its description names the creator, because user IDs differ between sites.
 
 use crate::command::Operation;

@@ -3,6 +3,7 @@
 
 use crate::command::changes::UserRulesChange;
 use crate::id::UserId;
+use crate::level::EVALUATOR_LEVEL;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::User;
@@ -13,7 +14,7 @@ use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::{quota, rows, site_changes};
+use crate::state::{cluster_status, member, quota, rows, site_changes, site_tokens};
 use crate::tables::Reader;
 
 pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> ApplyResult {
@@ -52,6 +53,11 @@ pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> App
             return Err(Rejection::Malformed);
         }
         UserRulesChange::PutGroup { name, policy } => {
+            let former: Option<UserGroup> = rows::get(context.tables, &key::user_group(name));
+            if former.is_some_and(|former| former.policy != *policy) {
+                revoke_tokens_of_members(context, name);
+            }
+
             let row = UserGroup { name: name.clone(), policy: policy.clone(), changed };
             rows::put(context.tables, key::user_group(name), &row);
             revision::note(context, Entity::Group(name.clone()), Event::Changed);
@@ -106,6 +112,11 @@ pub(crate) fn set_grants(
     rules.is_restricted |= former.has_policies() && revision::is_enabled(context.tables);
     rows::put(context.tables, key::user_rules(id), &rules);
 
+    // A user without policies has never been an operator, and a joining site may receive it after its token.
+    if former.has_policies() && (rules.policy != former.policy || rules.groups != former.groups) {
+        revoke_tokens(context, id);
+    }
+
     let event = |is_empty| if is_empty { Event::Deleted } else { Event::Changed };
     if rules.policy != former.policy {
         revision::note(context, Entity::UserPolicy(name.clone()), event(rules.policy.is_empty()));
@@ -115,6 +126,29 @@ pub(crate) fn set_grants(
     }
     revision::note(context, Entity::User(name), Event::Changed);
     Ok(())
+}
+
+/// The join tokens and site tokens of a user must not outlast its permission to create them. Releases may evaluate a
+/// policy differently, and replicas must agree, so every change of the user's policies counts.
+fn revoke_tokens(context: &mut Context<'_>, id: UserId) {
+    if cluster_status::get(context.tables).command_level < EVALUATOR_LEVEL {
+        return;
+    }
+
+    member::withdraw_tokens_of(context, id);
+    if let Ok(user) = rows::user::get(context.tables, id) {
+        site_tokens::revoke_those_of(context, &user.name);
+    }
+}
+
+fn revoke_tokens_of_members(context: &mut Context<'_>, group: &str) {
+    let users: Vec<User> = rows::all(context.tables, &key::all(Prefix::User));
+
+    for user in users {
+        if rows::user_rules::of(context.tables, user.id).groups.iter().any(|name| name == group) {
+            revoke_tokens(context, user.id);
+        }
+    }
 }
 
 pub(crate) fn set_restricted(
