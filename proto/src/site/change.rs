@@ -16,7 +16,7 @@ pub enum SiteChange {
         encrypted_private_key: Vec<u8>,
         known: Vec<SiteEntry>,
         excluded: Vec<String>,
-        /// The joining cluster has no objects, or takes no clients yet.
+        /// The joining cluster has no objects, takes no clients yet, or was a site before.
         is_empty: bool,
     },
     /// A site that has joined empty has received the objects of all others.

@@ -67,6 +67,9 @@ pub const CREATED: &str = "created";
 /// A command has removed all groups of a user, or all grants of a bucket, including unknown ones.
 pub const EMPTIED: &str = "emptied";
 
+/// The site that the rest of the field's name gives has revoked a share link of the user. The value is empty.
+pub const LINK_REVOKED_PREFIX: &str = "link revoked/";
+
 /// The entry of a bucket at the end of the last epoch in which it existed. Later epochs keep it.
 pub const PREDECESSOR: &str = "predecessor";
 /// The epoch in which a copy of the bucket was last included. Later epochs keep it.
@@ -164,7 +167,12 @@ pub fn to_number(value: &[u8]) -> Option<u64> {
 /// Whether the field records a write, so that different values are no conflict.
 pub fn is_event(field: &str) -> bool {
     [SESSIONS_REVOKED, STATUS_CHANGED, CREATED, EMPTIED, POLICY_USERS].contains(&field)
+        || field.starts_with(LINK_REVOKED_PREFIX)
         || outlasts_epoch(field)
+}
+
+pub fn link_revoked_at(site: &str) -> String {
+    format!("{LINK_REVOKED_PREFIX}{site}")
 }
 
 pub fn outlasts_epoch(field: &str) -> bool {

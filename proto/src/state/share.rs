@@ -9,7 +9,7 @@ use crate::row::identity::Entity;
 use crate::row::share::{Share, ShareSettings, ShareStanding, guards_digest};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::revision::{self, Event};
-use crate::state::{cluster_status, key, rows};
+use crate::state::{cluster_status, key, rows, site_changes};
 use crate::tables::Reader;
 
 /// How many links one user has at most.
@@ -49,6 +49,7 @@ pub(crate) fn delete(context: &mut Context<'_>, user: UserId, id: &str) -> Apply
     let row_key = key::share(user, id);
     context.tables.get(&row_key).ok_or(Rejection::NoSuchShare)?;
     context.tables.delete(&row_key);
+    site_changes::note_revoked_link(context, user);
     Ok(Response::Done)
 }
 

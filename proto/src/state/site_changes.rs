@@ -87,6 +87,21 @@ pub(crate) fn restate(context: &mut Context<'_>, subject: Subject, field: &str) 
     touch(context, subject);
 }
 
+/// Share links stay at their site, so only this record tells a restored site that it has forgotten a revocation.
+pub(crate) fn note_revoked_link(context: &mut Context<'_>, user: UserId) {
+    if cluster_status::get(context.tables).command_level < MIRROR_LEVEL {
+        return;
+    }
+    let Some(site) = rows::site::membership(context.tables) else { return };
+    let Ok(user) = rows::user::get(context.tables, user) else { return };
+
+    let entry = rows::site::get(context.tables, &of_user(&user.name));
+    if let Some(mut entry) = entry.filter(SiteEntry::is_shared_here) {
+        entry.write(&field::link_revoked_at(&site.name), rows::site::stamp(context), Vec::new());
+        rows::site::put(context, entry);
+    }
+}
+
 /// Restates the shared settings that a change of a bucket sets.
 pub(crate) fn restate_settings(context: &mut Context<'_>, bucket: &Subject, change: &BucketChange) {
     let names: &[&str] = match change {

@@ -108,7 +108,12 @@ def salvage_after_deletion(case):
     eu.cli("remote", "pause", "us")
     put(eu, "unsent", b"y" * 50_000)
 
+    us.kill()
     restore()
+    early = eu.attempt("cluster", "salvage", f"s3://{BUCKET}/", "--allow-stale")
+    check("still receiving" in early.stdout and keys(eu) == [], early.stdout)
+
+    us.start()
     eu.cli("remote", "resume", "us")
     becomes_ready(eu)
     settled(*sites)

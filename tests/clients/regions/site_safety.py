@@ -7,7 +7,7 @@ from pathlib import Path
 
 from case import equal, eventually, keys, put, refused
 from cluster import ACCESS_KEY, BUCKET
-from failback import becomes_ready, home, stays_unready
+from failback import becomes_ready, checked, home, stays_unready
 from harness import check
 from sites import READ, address, back_up, join, joined, new_site, notes, outcome, policy, reader, settled, token_of
 
@@ -200,6 +200,37 @@ def restored_before_rebuild(case):
 
     remote = ["remote", "set", "us", "--url", us.line.url, "--token-file", us.token_for(eu)]
     eu.refuses(*remote, saying=["knows another cluster as site eu", "nothing was stored"])
+
+
+def restored_acls(case):
+    """A restore undoes the revocation of an object's ACL, so the site stays unready until an operator accepts that."""
+    eu, _ = sites = joined(case, "eu", "us", shards=1)
+    eu.s3.create_bucket(Bucket="files", ObjectOwnership="ObjectWriter")
+    settled(*sites)
+    back_up(eu)()
+
+    eu.refuses("remote", "resume", "us", saying=["files", "--accept-acls"])
+    stays_unready(eu, "remote resume us")
+    eu.cli("remote", "resume", "us", "--accept-acls")
+    becomes_ready(eu)
+
+
+def returning_site(case):
+    """A removed site that joins again with some objects is not ready until it has the others."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    put(eu, "early", b"x")
+    settled(*sites)
+    eu.cli("site", "leave")
+    us.configure("", '\n[replication]\nbytes_per_second = "1 MB"\n')
+    for index in range(8):
+        put(us, f"late-{index}", b"x" * 1_000_000)
+
+    with checked(eu, has_clients=True):
+        becomes_ready(eu)
+        join(eu, token_of(us))
+        becomes_unready(eu, "may lack objects from us")
+        becomes_ready(eu)
+        equal(len(keys(eu)), 9, "the number of objects")
 
 
 def site_without_disk(case):

@@ -194,7 +194,11 @@ impl Script {
 
         let catalog = self.sites[at].process.proposer.catalog();
         for remote in queries::remotes(catalog, super::audit::FRESH).await.expect(NEVER_FAILS) {
-            self.call(at, admin::PauseRemoteRequest { name: remote.name, paused: false }).await;
+            self.call(
+                at,
+                admin::PauseRemoteRequest { name: remote.name, paused: false, accept_acls: true },
+            )
+            .await;
         }
     }
 

@@ -66,7 +66,11 @@ fn arrived(until_ms: Option<u64>, except: u64) -> Markup {
 
 pub async fn pause(visit: &Visit<'_>) -> PageResult {
     visit
-        .ask(admin::PauseRemoteRequest { name: visit.text("name"), paused: visit.has("paused") })
+        .ask(admin::PauseRemoteRequest {
+            name: visit.text("name"),
+            paused: visit.has("paused"),
+            accept_acls: false,
+        })
         .await?;
     visit.done(HERE, "Done.")
 }

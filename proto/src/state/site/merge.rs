@@ -8,7 +8,7 @@ use crate::site::field;
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
 use crate::state::site::{accounts, buckets, capture, export, identities, members};
-use crate::state::{cluster_status, revision, rows};
+use crate::state::{cluster_status, revision, rows, share};
 
 pub(super) fn merge_entry(context: &mut Context<'_>, incoming: &SiteEntry) {
     let subject = &incoming.subject;
@@ -17,10 +17,14 @@ pub(super) fn merge_entry(context: &mut Context<'_>, incoming: &SiteEntry) {
     let is_in_effect = entry.exists() && entry.local.epoch == entry.epoch;
     let revokes_sessions = is_in_effect && entry.lacks_write(incoming, field::SESSIONS_REVOKED);
     let changes_status = entry.lacks_write(incoming, field::STATUS_CHANGED);
+    let revokes_links = is_in_effect && has_forgotten_revoked_link(context, &entry, incoming);
     if !entry.merge(incoming) {
         return;
     }
 
+    if revokes_links && let Some(user) = rows::user::by_name(context.tables, &subject.name) {
+        share::delete_all(context, user.id);
+    }
     if is_new {
         keep_revocations(context, &mut entry);
     }
@@ -34,6 +38,17 @@ pub(super) fn retry(context: &mut Context<'_>, subject: &Subject) {
     if let Some(entry) = rows::site::get(context.tables, subject) {
         put_into_effect(context, entry);
     }
+}
+
+/// Whether this site revoked a link of the user after the state to which it was restored. The entry does not say which.
+fn has_forgotten_revoked_link(
+    context: &Context<'_>,
+    entry: &SiteEntry,
+    incoming: &SiteEntry,
+) -> bool {
+    cluster_status::get(context.tables).command_level >= MIRROR_LEVEL
+        && rows::site::membership(context.tables)
+            .is_some_and(|own| entry.lacks_write(incoming, &field::link_revoked_at(&own.name)))
 }
 
 /// A site that joins again may have been removed before the other sites revoked the subject's sessions.

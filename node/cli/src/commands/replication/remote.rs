@@ -36,7 +36,12 @@ pub enum Command {
     /// Pause replication to a remote. Versions are queued until `resume`.
     Pause { name: String },
     /// Resume replication to a remote, after `pause` or a restore.
-    Resume { name: String },
+    Resume {
+        name: String,
+        /// Resume a restored site although its objects have the ACLs of the backup.
+        #[arg(long)]
+        accept_acls: bool,
+    },
     /// Send to a remote again after this region was absent for more than 30 days.
     ///
     /// The remote may have forgotten what it removed in that time. Check the differences with
@@ -114,7 +119,9 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         Command::Set(args) => set(client, *args, output).await,
         Command::List => list(client, output).await,
         Command::Pause { name } => {
-            client.call(admin::PauseRemoteRequest { name: name.clone(), paused: true }).await?;
+            let request =
+                admin::PauseRemoteRequest { name: name.clone(), paused: true, accept_acls: false };
+            client.call(request).await?;
             let text = || {
                 format!(
                     "replication to {name} is paused until `vaultaire replication remote resume {name}`"
@@ -128,7 +135,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                 || format!("rejoined {name}; `vaultaire replication status` shows the progress");
             output.print(&json!({ "name": name }), text)
         }
-        Command::Resume { name } => resume(client, name, output).await,
+        Command::Resume { name, accept_acls } => resume(client, name, accept_acls, output).await,
         Command::Delete { name } => {
             client.call(admin::DeleteRemoteRequest { name: name.clone() }).await?;
             crate::output::print_note(&format!(
@@ -240,10 +247,17 @@ async fn list(client: Client, output: Output) -> Result<(), Error> {
 }
 
 /// Resumes replication to a remote, and prints the backlog that will now be sent.
-async fn resume(client: Client, name: String, output: Output) -> Result<(), Error> {
+async fn resume(
+    client: Client,
+    name: String,
+    accept_acls: bool,
+    output: Output,
+) -> Result<(), Error> {
     let mut links = client.call(admin::GetReplicationStatusRequest::default()).await?.links;
     links.retain(|link| link.remote == name);
-    client.call(admin::PauseRemoteRequest { name: name.clone(), paused: false }).await?;
+    client
+        .call(admin::PauseRemoteRequest { name: name.clone(), paused: false, accept_acls })
+        .await?;
     let waiting: u64 = links.iter().map(|link| link.waiting).sum();
     output.print(&json!({ "name": name, "is_paused": false, "waiting": waiting }), || {
         let lines = links

@@ -6,7 +6,8 @@ use std::time::Instant;
 use reqwest::Url;
 use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
 use vaultaire_cluster::error::Error;
-use vaultaire_data::region_clients;
+use vaultaire_data::lifecycle::sites::shared_entry;
+use vaultaire_data::{buckets, region_clients};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::UserRulesChange;
 use vaultaire_proto::region::{REMOTE_POLICY, RegionAnswer, RegionRequest};
@@ -240,11 +241,34 @@ async fn pause(
     ctx: &ReplicationContext,
     request: admin::PauseRemoteRequest,
 ) -> Result<admin::PauseRemoteResponse, Error> {
-    let name = region_clients::find(ctx.proposer.catalog(), &request.name).await?.name;
+    let Remote { name, is_restored, .. } =
+        region_clients::find(ctx.proposer.catalog(), &request.name).await?;
+    if is_restored && !request.paused && !request.accept_acls {
+        refuse_restored_acls(ctx, &name).await?;
+    }
+
     ctx.control
         .propose(&format!("remote {name}"), Operation::PauseRemote { name, paused: request.paused })
         .await?;
     Ok(admin::PauseRemoteResponse {})
+}
+
+/// A restored site takes clients again once its remotes are resumed. The other sites return all later revocations to it,
+/// except those of object ACLs, which do not replicate.
+async fn refuse_restored_acls(ctx: &ReplicationContext, remote: &str) -> Result<(), Error> {
+    for bucket in buckets::all(&ctx.proposer).await? {
+        if ctx.reader.are_acls_enabled(&bucket)
+            && shared_entry(ctx.proposer.catalog(), &bucket).await?.is_some()
+        {
+            return Err(Error::Unmet(format!(
+                "nothing was resumed: buckets such as {} have ACLs enabled, and the restore has undone later \
+                 changes of object ACLs, which do not replicate. Repeat the revocations, then run \
+                 `vaultaire replication remote resume {remote} --accept-acls`",
+                bucket.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

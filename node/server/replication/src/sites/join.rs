@@ -71,7 +71,10 @@ async fn join(
         return Ok(plan);
     }
 
-    let is_empty = filling::is_unused(&ctx.proposer, ctx.requires_remote).await?;
+    // A site that was removed has missed writes, and its clients have moved to the others.
+    let former = there.get(&SubjectKind::Member.named(&own.name));
+    let is_returning = former.is_some_and(|entry| !entry.exists());
+    let is_empty = is_returning || filling::is_unused(&ctx.proposer, ctx.requires_remote).await?;
     let admitted = sponsor.entries(SiteRequest::Admit { member: own.clone() }).await?;
     if let Err(error) = refuse_parallel_join(ctx, &own, &token, &there).await {
         // If this fails, the pending site stays in `site status`, with the next step.

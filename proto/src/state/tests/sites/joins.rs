@@ -1,17 +1,20 @@
 //! Revocations before and during a join, and sites that are pending or restored.
 
 use super::pair;
-use super::world::{Site, exchange, joined, member};
+use super::world::{Site, allow, exchange, joined, member};
 use crate::command::Operation;
+use crate::command::changes::UserRulesChange;
 use crate::command::identity::IdentityChange;
 use crate::id::NodeId;
 use crate::level::{EVALUATOR_LEVEL, MIRROR_LEVEL};
 use crate::row::AccessKey;
 use crate::row::audit::Attribution;
+use crate::row::share::{Share, ShareStanding};
 use crate::site::change::{SiteChange, SiteQuery};
 use crate::site::entry::INVITATION_USER;
 use crate::site::field;
 use crate::site::membership::{SiteMember, TOKEN_OF_UNKNOWN_CREATOR};
+use crate::state::share;
 use crate::state::{rows, session};
 use crate::time::TimeMs;
 
@@ -55,6 +58,96 @@ fn a_token_ends_at_all_sites_when_any_site_disables_or_deletes_its_creator() {
         assert!(sites.iter().all(|site| !site.can_sign("REVOKED") && site.can_sign("KEPT")));
         assert!(sites.iter().all(|site| !site.can_sign("EARLIER")));
     }
+}
+
+#[test]
+fn a_token_ends_when_a_policy_of_its_creator_changes() {
+    let operate = allow(&["vaultaire:Operate"]);
+    let put_group = |policy: &str| UserRulesChange::PutGroup {
+        name: "operators".into(),
+        policy: policy.into(),
+    };
+
+    for kind in ["user policy", "groups", "group policy"] {
+        let mut sites = joined(["eu", "us"]);
+        for site in &mut sites {
+            site.accepts(Operation::RaiseCommandLevel { command_level: EVALUATOR_LEVEL });
+        }
+        let eu = &mut sites[0];
+        for name in [INVITATION_USER, "olga", "omar"] {
+            eu.add_user(name);
+        }
+        let user = eu.user("olga").unwrap();
+        let groups = vec!["operators".to_owned()];
+        eu.accepts(Operation::ChangeUserRules(put_group(&operate)));
+        eu.accepts(Operation::ChangeUserRules(UserRulesChange::UserGroups { user, groups }));
+        eu.set_policy("omar", &operate);
+
+        create_token(eu, "olga", "REVOKED");
+        create_token(eu, "omar", "KEPT");
+        eu.accepts(Operation::ChangeUserRules(put_group(&operate)));
+        exchange(&mut sites);
+        assert!(sites.iter().all(|site| site.can_sign("REVOKED")), "nothing has changed yet");
+
+        let user = sites[1].user("olga").unwrap();
+        let policy = allow(&["s3:GetObject"]);
+        sites[1].accepts(Operation::ChangeUserRules(match kind {
+            "user policy" => UserRulesChange::UserPolicy { user, policy },
+            "groups" => UserRulesChange::UserGroups { user, groups: Vec::new() },
+            _ => put_group(&policy),
+        }));
+        exchange(&mut sites);
+
+        assert!(
+            sites.iter().all(|site| !site.can_sign("REVOKED") && site.can_sign("KEPT")),
+            "{kind}"
+        );
+    }
+}
+
+#[test]
+fn a_restored_site_revives_no_share_link() {
+    let links = |site: &Site, user: &str| {
+        share::of(&site.control.tables, site.user(user).unwrap(), None).len()
+    };
+    let mut sites = pair();
+    sites[0].add_user("bob");
+    for site in &mut sites {
+        site.accepts(Operation::RaiseCommandLevel { command_level: MIRROR_LEVEL });
+    }
+    exchange(&mut sites);
+
+    for site in &mut sites {
+        create_link(site, "ann", "first");
+        create_link(site, "ann", "second");
+        create_link(site, "bob", "first");
+    }
+    let backup = sites[0].control.tables.clone();
+
+    let user = sites[0].user("ann").unwrap();
+    sites[0].accepts(Operation::DeleteShare { user, id: "first".into() });
+    exchange(&mut sites);
+    assert_eq!([links(&sites[0], "ann"), links(&sites[1], "ann")], [1, 2]);
+
+    sites[0].control.tables = backup;
+    exchange(&mut sites);
+    assert_eq!([links(&sites[0], "ann"), links(&sites[0], "bob")], [0, 1]);
+    assert!(links(&sites[1], "ann") == 2 && sites.iter().all(|site| site.attention().is_empty()));
+}
+
+fn create_link(site: &mut Site, user: &str, id: &str) {
+    site.accepts(Operation::PutShare(Share {
+        user: site.user(user).unwrap(),
+        id: id.into(),
+        bucket: site.bucket("photos").unwrap().id,
+        key: "photo".into(),
+        is_folder: false,
+        version: String::new(),
+        created: TimeMs(site.control.now),
+        expires: TimeMs(site.control.now + 3_600_000),
+        standing: ShareStanding::Authorized,
+        exemption: 0,
+    }));
 }
 
 fn create_token(site: &mut Site, creator: &str, access_key: &str) {

@@ -7,8 +7,11 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::row::{Bucket, Versioning};
+use vaultaire_proto::site::entry::SiteEntry;
+use vaultaire_proto::site::membership::SiteView;
 use vaultaire_proto::{Consistency, ObjectKey, TimeMs, VersionId};
 use vaultaire_router::salvage::{Destination, FoundBlob};
+use vaultaire_router::sites;
 use vaultaire_runtime::admin;
 use vaultaire_storage::envelope::WriteKind;
 
@@ -186,10 +189,12 @@ impl Salvage<'_> {
             return Ok(outcome);
         }
 
-        if !may_undelete && !self.is_chosen() && self.may_be_deleted(key, content).await? {
-            let why = "this or a later version was deleted by its version ID; --allow-stale salvages \
-                it if the command names this key";
-            return Ok(SalvageOutcome::Unrecovered(why.to_owned()));
+        if !may_undelete
+            && !self.is_chosen()
+            && let Some(why) = self.possible_deletion(key, content).await?
+        {
+            let why = format!("{why}; --allow-stale salvages it if the command names this key");
+            return Ok(SalvageOutcome::Unrecovered(why));
         }
 
         if let Some(failure) = source_failure.filter(|_| !request.allow_stale) {
@@ -226,6 +231,33 @@ impl Salvage<'_> {
         }
 
         self.create(Destination { bucket, key, replaced }, content, pieces).await
+    }
+
+    /// Why the content may have been deleted, although its key has no delete marker.
+    async fn possible_deletion(
+        &self,
+        key: &ObjectKey,
+        content: &Content,
+    ) -> Result<Option<&'static str>, Error> {
+        // Read first: once the site is complete, it has all tombstones.
+        let awaits_sites = self.awaits_other_sites().await?;
+
+        if self.may_be_deleted(key, content).await? {
+            Ok(Some("this or a later version was deleted by its version ID"))
+        } else if awaits_sites && self.is_replicated(content.newest()).await? {
+            Ok(Some("this site is still receiving the objects and deletions of the other sites"))
+        } else {
+            Ok(None)
+        }
+    }
+
+    async fn awaits_other_sites(&self) -> Result<bool, Error> {
+        let SiteView { membership, entries } = sites::members(self.ctx.proposer.catalog()).await?;
+        let mut members = entries.iter().filter_map(SiteEntry::member);
+
+        Ok(membership.is_some_and(|own| {
+            own.is_filling && members.any(|site| site.name != own.name && !site.is_pending)
+        }))
     }
 
     /// Whether a tombstone may be for this content. Labels lack the version ID, so the times are compared.
