@@ -275,7 +275,7 @@ def test_no_upload_is_acknowledged_into_a_bucket_without_its_identity(mounted_si
     node.put("before", MIB)
 
     store.delete_object(Bucket="cold", Key="identity.json")
-    with pytest.raises(ClientError):
+    with pytest.raises(ClientError, match="SlowDown|ServiceUnavailable"):
         node.put("after", MIB)
 
 
@@ -283,6 +283,7 @@ def test_one_missing_copy_in_a_cloud_leads_to_the_others(mounted_site):
     store, section = mounted_site.minio()
     node = mounted_site.one_node(disks=1, sections=section)
     write_to_cloud(node)
+    mounted_site.expected_failures.extend(["has no blob at", "We encountered an internal error"])
     scrubbed = 'vaultaire_scrub_progress_percent{backend="cold"} 100'
     wait_until(lambda: scrubbed in http_get(node.http, "/metrics"), "the first scrub")
 

@@ -199,6 +199,13 @@ impl From<StorageError> for Error {
                      again later, and check `vaultaire backend list`.",
                 );
             }
+            // The store has started without its volume. Health reports that, and a retry goes to another backend.
+            StorageError::IdentityMissing { .. } => {
+                tracing::error!(%error, "a backend has lost its identity");
+                return Self::slow_down(
+                    "The storage backend is not available; try again later, and check `vaultaire info`.",
+                );
+            }
             StorageError::WrongSize { .. } => return Self::new(Code::IncompleteBody),
             StorageError::ChecksumMismatch { .. } => return Self::new(Code::BadDigest),
             StorageError::Body { source } => return Self::from_body(source.as_ref()),

@@ -227,7 +227,7 @@ def returning_site(case):
 
     with checked(eu, has_clients=True):
         becomes_ready(eu)
-        join(eu, token_of(us))
+        join(eu, token_of(us), "--merge-bucket", BUCKET)
         becomes_unready(eu, "may lack objects from us")
         becomes_ready(eu)
         equal(len(keys(eu)), 9, "the number of objects")
