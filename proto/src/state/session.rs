@@ -7,6 +7,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::id::UserId;
 use crate::level::EVALUATOR_LEVEL;
+use crate::level::MIRROR_LEVEL;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::identity::SsoAccount;
@@ -48,6 +49,20 @@ pub(crate) fn revoke_all(context: &mut Context<'_>, user: UserId) -> ApplyResult
     user_rules::put(context, user, |former| UserRules { sessions_revoked, ..former })?;
     site_changes::touch_user(context, user);
     Ok(Response::Done)
+}
+
+/// Ends all sessions of a site that was restored or rolled back. They do not replicate, so no other site can return the
+/// revocations that it has forgotten.
+pub(crate) fn forget_at_site(context: &mut Context<'_>) {
+    let is_known = cluster_status::get(context.tables).command_level >= MIRROR_LEVEL;
+    if !is_known || !rows::site::is_member(context.tables) {
+        return;
+    }
+
+    let sessions: Vec<AccessKey> = rows::all(context.tables, &key::all(Prefix::Session));
+    for row in sessions {
+        let _ = delete(context, &row.access_key);
+    }
 }
 
 /// Adds a temporary key. `role` is the one that it acts as, which may have been deleted meanwhile.

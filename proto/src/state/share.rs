@@ -1,6 +1,8 @@
 //! Share links, in the control group. Every use of a link reads its row, so a revocation takes effect at once on all
 //! nodes.
 
+use std::collections::BTreeSet;
+
 use crate::id::{BucketId, UserId};
 use crate::rejection::Rejection;
 use crate::response::Response;
@@ -93,5 +95,13 @@ pub(crate) fn restore(context: &mut Context<'_>, user: UserId, id: &str) -> Appl
 pub(crate) fn set_settings(context: &mut Context<'_>, sharing: ShareSettings) -> Response {
     revision::note(context, Entity::Sharing, Event::Changed);
     let status = cluster_status::get(context.tables);
+
+    // These settings do not replicate either, and stricter ones suspend links.
+    if status.sharing.combined(sharing) != status.sharing {
+        let links: Vec<Share> = rows::all(context.tables, &key::all(key::Prefix::Share));
+        for user in BTreeSet::from_iter(links.iter().map(|link| link.user)) {
+            site_changes::note_revoked_link(context, user);
+        }
+    }
     cluster_status::put(context, ClusterStatus { sharing, ..status })
 }

@@ -6,10 +6,12 @@ use crate::command::identity::IdentityChange;
 use crate::level::EVALUATOR_LEVEL;
 use crate::row::AccessKey;
 use crate::row::audit::Attribution;
+use crate::row::identity::Entity;
 use crate::site::entry::INVITATION_USER;
 use crate::site::membership::TOKEN_OF_UNKNOWN_CREATOR;
 use crate::state::context::Context;
-use crate::state::{access_key, cluster_status, key, rows};
+use crate::state::revision::{self, Event};
+use crate::state::{cluster_status, key, rows};
 
 fn description(creator: &str) -> String {
     format!("site token of {creator}")
@@ -56,6 +58,6 @@ pub(crate) fn revoke_those_of(context: &mut Context<'_>, creator: &str) {
 }
 
 fn revoke(context: &mut Context<'_>, token: &str) {
-    // It fails only for a key that does not exist.
-    let _ = access_key::delete(context, token);
+    context.tables.delete(&key::access_key(token));
+    revision::note(context, Entity::Key(token.to_owned()), Event::Deleted);
 }

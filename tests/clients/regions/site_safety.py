@@ -233,6 +233,35 @@ def returning_site(case):
         equal(len(keys(eu)), 9, "the number of objects")
 
 
+def missed_removals(case):
+    """A site that joins again brings back no deleted bucket unasked, and no link of a user that was disabled."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    versions = {}
+    for bucket in ("deleted", "recreated"):
+        eu.s3.create_bucket(Bucket=bucket)
+        versions[bucket] = eu.s3.put_object(Bucket=bucket, Key="erased", Body=b"x")["VersionId"]
+    put(eu, "shared", b"x")
+    settled(*sites)
+    us.cli("bucket", "share", "create", f"s3://{BUCKET}/shared")
+    (link,) = us.cli("bucket", "share", "list")["shares"]
+
+    us.cli("site", "leave")
+    for bucket, version in versions.items():
+        eu.s3.delete_object(Bucket=bucket, Key="erased", VersionId=version)
+        eu.s3.delete_bucket(Bucket=bucket)
+    eu.s3.create_bucket(Bucket="recreated")
+    eu.cli("user", "disable", link["user"])
+    eu.cli("user", "enable", link["user"])
+
+    token = token_of(eu)
+    conflicts = [f"bucket {bucket} was deleted" for bucket in versions]
+    refusal = us.attempt("site", "join", token, *address(us), "--merge-bucket", BUCKET)
+    check(refusal.returncode == 1 and all(text in refusal.stdout for text in conflicts), refusal.stdout)
+
+    join(us, token, *(word for bucket in (BUCKET, *versions) for word in ("--merge-bucket", bucket)))
+    eventually(lambda: not us.cli("bucket", "share", "list")["shares"], "the end of the link")
+
+
 def site_without_disk(case):
     """A site whose only disk has failed leaves its clients to the other one."""
     eu, _ = joined(case, "eu", "us", shards=1)

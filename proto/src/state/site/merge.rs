@@ -22,6 +22,7 @@ pub(super) fn merge_entry(context: &mut Context<'_>, incoming: &SiteEntry) {
         return;
     }
 
+    let revokes_links = revokes_links || is_new && has_missed_disabling(context, &entry);
     if revokes_links && let Some(user) = rows::user::by_name(context.tables, &subject.name) {
         share::delete_all(context, user.id);
     }
@@ -56,6 +57,15 @@ fn has_missed_revocation(context: &Context<'_>, entry: &SiteEntry) -> bool {
     cluster_status::get(context.tables).command_level >= MIRROR_LEVEL
         && rows::site::is_receiving(context.tables)
         && entry.is_set(field::SESSIONS_REVOKED)
+}
+
+/// The same for the share links of a user that was disabled, and may be enabled again by now.
+fn has_missed_disabling(context: &Context<'_>, entry: &SiteEntry) -> bool {
+    let changed_at = field::to_number(&entry.value(field::STATUS_CHANGED));
+
+    entry.subject.kind == SubjectKind::User
+        && has_missed_revocation(context, entry)
+        && changed_at.is_some_and(|at| at > 0)
 }
 
 /// A user, key or role can be deleted on one side while a join is in progress. The deletion wins.

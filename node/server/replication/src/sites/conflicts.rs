@@ -61,7 +61,7 @@ impl Comparison<'_> {
                 }
                 Some(_) => {
                     plan.notes.extend(revival_note(entry));
-                    deleted_there(entry)
+                    deleted_there(entry).or_else(|| self.revived_bucket(&entry.subject))
                 }
                 None => None,
             };
@@ -244,9 +244,25 @@ impl Comparison<'_> {
             return None;
         }
 
+        let subject = SubjectKind::Bucket.named(name);
+        let was_deleted = self.there.get(&subject).is_some_and(|entry| entry.epoch > 1);
+        if was_deleted && has_data(here) {
+            return self.revived_bucket(&subject);
+        }
+
         let has_data_there = there.iter().copied().any(has_data);
         (has_data(here) && has_data_there).then(|| format!(
             "bucket {name} has objects on both sides; pass --merge-bucket {name} to combine them, or --exclude {name}"
+        ))
+    }
+
+    /// The deletion of a bucket leaves no tombstones, so a site that has missed it would bring back everything.
+    fn revived_bucket(&self, subject: &Subject) -> Option<String> {
+        let name = &subject.name;
+        let is_accepted = self.request.merged_buckets.contains(name);
+
+        (subject.kind == SubjectKind::Bucket && !is_accepted).then(|| format!(
+            "bucket {name} was deleted or excluded at the other sites, and this copy may have objects and permissions that were removed there; delete it here, or pass --merge-bucket {name} to bring them back"
         ))
     }
 

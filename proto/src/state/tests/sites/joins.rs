@@ -9,7 +9,8 @@ use crate::id::NodeId;
 use crate::level::{EVALUATOR_LEVEL, MIRROR_LEVEL};
 use crate::row::AccessKey;
 use crate::row::audit::Attribution;
-use crate::row::share::{Share, ShareStanding};
+use crate::row::role::Session;
+use crate::row::share::{Share, ShareSettings, ShareStanding};
 use crate::site::change::{SiteChange, SiteQuery};
 use crate::site::entry::INVITATION_USER;
 use crate::site::field;
@@ -105,11 +106,41 @@ fn a_token_ends_when_a_policy_of_its_creator_changes() {
     }
 }
 
+fn links(site: &Site, user: &str) -> usize {
+    share::of(&site.control.tables, site.user(user).unwrap(), None).len()
+}
+
+#[test]
+fn a_restored_site_has_no_sessions_and_no_links_that_were_disabled() {
+    let mut sites = pair();
+    for site in &mut sites {
+        site.accepts(Operation::RaiseCommandLevel { command_level: MIRROR_LEVEL });
+    }
+    let eu = &mut sites[0];
+    create_link(eu, "ann", "first");
+    let session = Session { expires: TimeMs(eu.control.now + 3_600_000), ..Session::default() };
+    let key = AccessKey {
+        access_key: "TEMPORARY".into(),
+        user: eu.user("ann").unwrap(),
+        session: Some(session),
+        ..AccessKey::default()
+    };
+    eu.accepts(Operation::CreateSession { key, role: None });
+    assert!(eu.can_sign("TEMPORARY"));
+    let backup = eu.control.tables.clone();
+
+    let settings = ShareSettings { is_disabled: true, lifetime_max_ms: None };
+    eu.accepts(IdentityChange::SetSharing { settings });
+    exchange(&mut sites);
+
+    sites[0].control.tables = backup;
+    sites[0].accepts(Operation::BeginGeneration { generation: 2, recovered_node: NodeId(1) });
+    exchange(&mut sites);
+    assert!(!sites[0].can_sign("TEMPORARY") && links(&sites[0], "ann") == 0);
+}
+
 #[test]
 fn a_restored_site_revives_no_share_link() {
-    let links = |site: &Site, user: &str| {
-        share::of(&site.control.tables, site.user(user).unwrap(), None).len()
-    };
     let mut sites = pair();
     sites[0].add_user("bob");
     for site in &mut sites {
