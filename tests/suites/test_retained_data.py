@@ -72,6 +72,26 @@ def test_a_backup_restores_deleted_objects_after_two_disks_have_failed(mounted_s
     node.assert_serves(plain | encrypted)
 
 
+@pytest.mark.parametrize("check", ["scrub", "verify"])
+def test_retained_data_that_a_cloud_has_lost_is_a_problem(mounted_site, check):
+    store, section = mounted_site.minio()
+    node = start(mounted_site, disks=1, sections=section)
+    objects = node.put("photo", 2 * harness.MIB)
+    node.cli("tier", "move", f"s3://{BUCKET}/photo", "--to", "cold", "--wait")
+    eventually(lambda: node.blob_files(2 * harness.MIB), lambda files: not files, "the deletion of the source")
+    delete(node, objects)
+
+    for one in store.list_objects_v2(Bucket="cold", Prefix="w/")["Contents"]:
+        store.delete_object(Bucket="cold", Key=one["Key"])
+    if check == "scrub":
+        node.stop()
+        node.start()
+    else:
+        node.attempt("verify")
+
+    eventually(lambda: node.problems("retained_data_lost"), bool, "the problem")
+
+
 def test_a_replacement_gets_retained_data_that_no_salvage_revives(mounted_site):
     node = start(mounted_site, disks=2)
     objects = node.fill("photo")

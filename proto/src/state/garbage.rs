@@ -16,6 +16,19 @@ pub fn is_known(reader: &(impl Reader + ?Sized), blob: &Blob) -> bool {
     blob.copies.iter().any(|location| reader.get(&key::blob(*location)).is_some())
 }
 
+/// Removes the row of a deleted blob whose bytes a rolled-back store has again, as the pruning of its closed epoch
+/// would later.
+pub(crate) fn forget_spent(context: &mut Context<'_>, copy: Location) {
+    let row: Option<BlobRow> = rows::get(context.tables, &key::blob(copy));
+    let is_spent = row.is_some_and(|row| row.state == BlobState::Spent);
+
+    // Earlier releases refuse such a blob, and have no command that starts this tracking.
+    let is_known = rows::retention::is_tracked(context.tables);
+    if is_spent && is_known && !epoch::is_open(context.tables, &copy.key) {
+        context.tables.delete(&key::blob(copy));
+    }
+}
+
 /// Turns bytes that were never visible into garbage that can be deleted at once. If their write epoch is closed, they
 /// get no row: the epoch's sweep deletes them, and a blob row could outlive the epoch's row.
 pub(crate) fn discard_new(context: &mut Context<'_>, blob: &Blob) {

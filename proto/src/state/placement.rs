@@ -82,6 +82,10 @@ fn admit(context: &mut Context<'_>, set: &SetPlacement) -> Result<(), Rejection>
     let new =
         Blob { copies: set.blobs().flat_map(MovedBlob::new_copies).collect(), ..Blob::default() };
 
+    if matches!(set.new_copies, NewCopies::Found { .. }) {
+        new.copies.iter().for_each(|copy| garbage::forget_spent(context, copy.stored()));
+    }
+
     match &set.new_copies {
         NewCopies::Packed { bucket, pack } => pack::create(context, *bucket, pack, &set.changes),
         // Step 5a: this command was applied before.

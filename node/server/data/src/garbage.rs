@@ -7,6 +7,7 @@
 pub mod collector;
 mod failed_deletions;
 pub mod epochs;
+mod losses;
 pub mod sweep;
 pub mod deletions;
 pub mod successors;

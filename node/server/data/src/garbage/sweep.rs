@@ -2,8 +2,11 @@
 //! can be committed once that epoch is closed. A sweep lists a closed epoch's key prefix on every backend, and deletes
 //! the blobs without a catalog row. No other code deletes such blobs. `collector.rs` deletes blobs that are marked as
 //! garbage, and `deletion_guard.rs` limits both.
+//!
+//! A store that was rolled back has deleted blobs again, and lacks the copies that have replaced them. Such blobs have no
+//! row either, so a sweep keeps them while objects are unreadable, or may turn out to be.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +19,8 @@ use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{Epoch, EpochState, Sweep};
 use vaultaire_proto::steps::{self, CrashPoint};
 use vaultaire_proto::{
-    BackendId, BackendKey, BlobKey, Consistency, GroupId, Operation, Response, TimeMs,
+    BackendId, BackendKey, BlobKey, Consistency, EpochId, GroupId, NodeId, Operation, Response,
+    TimeMs,
 };
 use vaultaire_runtime::config::settings::GcSettings;
 use vaultaire_storage::backend::{Backend, LIST_PAGE_MAX};
@@ -25,6 +29,7 @@ use vaultaire_storage::error::{Class, Error as StorageError};
 use crate::data::DataContext;
 use crate::data::deletion_guard::{Admitted, DeletionGuard};
 use crate::garbage::deletions::{DELETES_IN_FLIGHT, Unreferenced, delete_all};
+use crate::garbage::losses;
 
 /// Blobs per query to the state machine. A page of a listing holds many times that, since some
 /// backends read a whole folder for each page.
@@ -41,7 +46,12 @@ struct SweepResult {
     deleted: usize,
     /// Whether garbage of the epoch is still on the backend.
     has_garbage: bool,
+    /// Whether blobs without a row were kept, so that the sweep must be repeated.
+    has_kept: bool,
 }
+
+/// The sweep of an epoch on a backend.
+type SweepId = (GroupId, u32, NodeId, EpochId, BackendId);
 
 /// The pause between two steps: a quarter of the upload grace, from 250 ms to 30 s.
 pub fn pause(garbage: &GcSettings) -> Duration {
@@ -57,6 +67,8 @@ pub struct Sweeper {
     unresponsive: BTreeSet<BackendId>,
     /// When the node began to serve. None: sweeps do not wait for that.
     started: Option<Instant>,
+    /// When each sweep that has kept blobs is repeated.
+    postponed: BTreeMap<SweepId, Instant>,
 }
 
 impl Sweeper {
@@ -66,6 +78,7 @@ impl Sweeper {
             throttle: Throttle::new(deletes_per_second.into()),
             unresponsive: BTreeSet::new(),
             started: None,
+            postponed: BTreeMap::new(),
         }
     }
 
@@ -120,10 +133,30 @@ impl Sweeper {
             if finished || now < due || self.unresponsive.contains(&backend.id()) {
                 continue;
             }
+
+            let id = (shard, epoch.generation, epoch.node, epoch.id, backend.id());
+            let postponed = self.postponed.get(&id).copied();
+            if postponed.is_some_and(|until| Instant::now() < until) {
+                continue;
+            }
+
+            // Few writes reach a cloud after the first sweep, so a rollback is the likelier cause of such blobs.
+            let awaits_scrub = !backend.kind().is_of_node()
+                && done > 0
+                && (postponed.is_none() || losses::is_searching(context));
             let throttle = &self.throttle;
-            let sweep = BackendSweep { context, throttle, shard, epoch, backend: &backend };
+            let sweep =
+                BackendSweep { context, throttle, shard, epoch, backend: &backend, awaits_scrub };
             match sweep.run().await {
-                Ok(SweepResult { deleted, has_garbage }) => {
+                Ok(SweepResult { has_kept: true, .. }) => {
+                    if postponed.is_none() {
+                        losses::search(context);
+                    }
+                    let grace = Duration::from_millis(context.garbage.upload_grace_ms);
+                    self.postponed.insert(id, Instant::now() + grace);
+                }
+                Ok(SweepResult { deleted, has_garbage, .. }) => {
+                    self.postponed.remove(&id);
                     context.metrics.orphans_swept(deleted);
                     // A delayed write can bring deleted garbage back. Only a later sweep finds it,
                     // so the last sweep waits until all garbage is collected.
@@ -167,6 +200,8 @@ struct BackendSweep<'step> {
     shard: GroupId,
     epoch: &'step Epoch,
     backend: &'step Arc<dyn Backend>,
+    /// Whether blobs without a row are kept until a scrub has had time to find missing copies.
+    awaits_scrub: bool,
 }
 
 impl BackendSweep<'_> {
@@ -201,11 +236,22 @@ impl BackendSweep<'_> {
             let blobs: Vec<ListedBlob> = blobs.collect();
             for requested in blobs.chunks(BLOBS_PER_QUERY) {
                 let (orphans, garbage) = self.find_orphans(requested).await?;
+                if !orphans.is_empty() && self.may_be_needed().await? {
+                    tracing::info!(%shard, epoch = %epoch.id, backend = backend.name(),
+                        "blobs without metadata are kept, since they may be the copies of unreadable objects");
+                    return Ok(SweepResult { has_kept: true, ..result });
+                }
+
                 result.deleted += orphans.len();
                 result.has_garbage |= garbage;
                 self.delete(orphans).await?;
             }
         }
+    }
+
+    async fn may_be_needed(&self) -> Result<bool, Error> {
+        let catalog = self.context.proposer.catalog();
+        Ok(self.awaits_scrub || losses::exist_in(catalog, self.shard).await?)
     }
 
     async fn delete(&self, orphans: Vec<(Unreferenced, u64)>) -> Result<(), Error> {

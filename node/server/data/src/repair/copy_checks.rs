@@ -3,7 +3,7 @@
 use vaultaire_proto::ClusterId;
 use vaultaire_proto::id::form::{BlobForm, PACK_BYTES_MAX};
 use vaultaire_proto::object::Location;
-use vaultaire_proto::row::BlobRow;
+use vaultaire_proto::row::{BlobRow, BlobState};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pack;
 use vaultaire_storage::registry::Registry;
@@ -32,6 +32,13 @@ pub async fn check(
         }
         Err(error) => CopyStatus::Unreadable { why: error.to_string() },
     }
+}
+
+/// Whether a check of the size suffices for a copy that is live or retained. The members of a pack in use stand for it,
+/// and the size of a relinked pack is known only after a paid read.
+pub fn is_checked_in_cloud(copy: Location, row: &BlobRow) -> bool {
+    let is_relinked_pack = copy.key.form == BlobForm::Pack && row.crc64nvme == 0;
+    !matches!(row.state, BlobState::Pack(_)) && !is_relinked_pack
 }
 
 /// The size and checksum that a copy should have. The row of a pack that a restore has relinked has no checksum, and a

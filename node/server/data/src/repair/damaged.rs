@@ -330,15 +330,18 @@ async fn record_if_retained(
     let DataContext { proposer, registry, .. } = context;
     let Some(retention) = context.retention().await? else { return Ok(()) };
     let row = queries::blob_row(proposer.catalog(), Consistency::Stale, copy).await?;
-    let Some(row) = row.filter(|row| retention.covers(copy, row) && !is_in_cloud(registry, copy))
-    else {
-        return Ok(());
-    };
+    let Some(row) = row.filter(|row| retention.covers(copy, row)) else { return Ok(()) };
 
-    throttle.take(row.size_bytes).await;
+    // Nothing could replace a copy in a cloud, so reading it would only cost money.
+    let reads = !is_in_cloud(registry, copy);
+    if reads {
+        throttle.take(row.size_bytes).await;
+    } else if !copy_checks::is_checked_in_cloud(copy, &row) {
+        return Ok(());
+    }
     let backends = (&**registry, &UnresponsiveBackends::default());
     let status =
-        copy_checks::check(backends, proposer.catalog().cluster().cluster, copy, &row, true).await;
+        copy_checks::check(backends, proposer.catalog().cluster().cluster, copy, &row, reads).await;
 
     let why = match judge(registry, copy, status).await {
         CopyCondition::Good | CopyCondition::Archived => {

@@ -68,9 +68,10 @@ pub async fn assess(
     let mut policies = Policies::default();
 
     for (copy, row) in page {
-        if !retained.reader.retention.covers(*copy, row)
-            || is_in_cloud(&repair.context.registry, *copy)
-        {
+        // A copy in a cloud needs no second one, and matters here only if it is lost.
+        let is_intact_in_cloud = is_in_cloud(&repair.context.registry, *copy)
+            && !retained.reader.is_damaged(*copy).await?;
+        if !retained.reader.retention.covers(*copy, row) || is_intact_in_cloud {
             continue;
         }
 

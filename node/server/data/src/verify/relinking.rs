@@ -14,7 +14,7 @@ use vaultaire_proto::command::placement::{NewCopies, PlacementChange, SetPlaceme
 use vaultaire_proto::object::Location;
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::BlobState;
-use vaultaire_proto::{BackendId, Consistency, GroupId, Response};
+use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, Response};
 use vaultaire_router::salvage::examination::{Examination, Obstacle};
 use vaultaire_runtime::admin::FindingKind;
 use vaultaire_storage::backend::ByteStream;
@@ -328,6 +328,13 @@ impl Verifier {
         // Unless deletions are paused, a sweep may be deleting the blob.
         if queries::cluster_status(catalog, FRESH).await?.unreconciled_since.is_none() {
             return Ok(Verdict::Unexamined(NOT_PAUSED));
+        }
+
+        // A store that was rolled back has blobs again whose rows are spent. A shard relinks those only after this
+        // command, which all its replicas must support.
+        let row = queries::blob_row(catalog, FRESH, unknown.location.stored()).await?;
+        if row.is_some_and(|row| row.state == BlobState::Spent) {
+            self.commit(missing, Operation::TrackRetention).await?;
         }
 
         let command = relink::command(catalog, &blob, missing, unknown.location).await?;

@@ -17,7 +17,7 @@ use vaultaire_runtime::grpc::labels::short_backend;
 use vaultaire_storage::pack::TableEntry;
 
 use crate::backends::blob_check::{CopyStatus, RecordedBlob, check_copy, check_pack};
-use crate::backends::condition::{archive_backends, is_on_disk};
+use crate::backends::condition::{archive_backends, is_in_cloud, is_on_disk};
 use crate::data::retention::Retention;
 use crate::data::versions::{blobs_of, is_first_row};
 use crate::region_clients;
@@ -93,11 +93,13 @@ impl Verifier {
         let backends = (&*self.registry, &*self.unresponsive);
 
         let retained = page.iter().filter(|(copy, row)| {
-            retention.covers(*copy, row) && is_on_disk(&self.registry, *copy)
+            let is_of_cloud =
+                is_in_cloud(&self.registry, *copy) && copy_checks::is_checked_in_cloud(*copy, row);
+            retention.covers(*copy, row) && (is_on_disk(&self.registry, *copy) || is_of_cloud)
         });
         let runs = Vec::from_iter(retained.map(|(copy, row)| async move {
-            let status =
-                copy_checks::check(backends, cluster, *copy, row, self.options.checksums).await;
+            let reads = self.options.checksums && is_on_disk(&self.registry, *copy);
+            let status = copy_checks::check(backends, cluster, *copy, row, reads).await;
             if self.shows_damage(*copy, &status) {
                 damage_records::set(&self.proposer, *copy, true).await?;
             }

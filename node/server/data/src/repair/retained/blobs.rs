@@ -84,13 +84,16 @@ impl<'step> RetainedReader<'step> {
             self.search_copies(copy).await?
         };
 
-        let catalog = self.rows.proposer.catalog();
         for (location, row) in rows {
-            let is_damaged =
-                self.has_damage && damage_records::is_recorded(catalog, location).await?;
+            let is_damaged = self.is_damaged(location).await?;
             blob.copies.push(RetainedCopy { location, row, is_damaged });
         }
         Ok(blob)
+    }
+
+    pub async fn is_damaged(&self, copy: Location) -> Result<bool, Error> {
+        let catalog = self.rows.proposer.catalog();
+        Ok(self.has_damage && damage_records::is_recorded(catalog, copy).await?)
     }
 
     /// Looks on every backend for the key of this copy, and for the keys of the copies that repair has made.

@@ -19,6 +19,7 @@ use vaultaire_storage::backend::Backend;
 use super::passes::Pass;
 use crate::backends::blob_check::{CopyStatus, UnresponsiveBackends};
 use crate::data::DataContext;
+use crate::repair::copy_checks::is_checked_in_cloud;
 use crate::repair::{copy_checks, damage_records, for_at_most};
 
 /// Copies per step, so that no disk waits long for another one.
@@ -177,8 +178,8 @@ async fn compare_epoch(
     let found = list_epoch(context, backend, &first.key, throttle).await?;
     let after = rows.last().map(|(location, _)| *location);
     let mut page = ScrubbedPage { after, copies: 0, bytes: 0, damaged: 0 };
-    for (location, row) in rows {
-        if !matches!(row.state, BlobState::Live(_)) {
+    for (location, row) in needed_rows(context, rows).await? {
+        if !is_checked_in_cloud(location, &row) {
             continue;
         }
         page.copies = page.copies.saturating_add(1);
