@@ -13,9 +13,9 @@ FROM debian:bookworm-slim
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build /build/target/dist/vaultaire /build/target/dist/vaultaire-functions /usr/local/bin/
 COPY deploy/vaultaire.toml /etc/vaultaire/vaultaire.toml
-# Scripts for earlier images call the programs in the root directory.
+# Scripts for earlier images call the programs in the root directory. Compose files for MinIO mount /data.
 RUN ln -s /usr/local/bin/vaultaire /usr/local/bin/vaultaire-functions / \
-    && install -d -m 700 -o 65532 -g 65532 /var/lib/vaultaire
+    && install -d -m 700 -o 65532 -g 65532 /var/lib/vaultaire /data
 USER 65532:65532
 VOLUME /var/lib/vaultaire
 # Nothing else is writable. A folder below it would be missing in volumes that exist already.

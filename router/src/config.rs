@@ -9,7 +9,7 @@ use vaultaire_proto::row::{CorsRule, PublicAccessBlock};
 use vaultaire_storage::cache::ReadCache;
 
 use crate::accesses::AccessLog;
-use crate::interfaces::{Functions, IdentityProviders, Regions, Sites, Webhooks};
+use crate::interfaces::{Functions, IdentityProviders, MinioAdmin, Regions, Sites, Webhooks};
 use crate::limits;
 use crate::promotion::Promotions;
 use crate::targets::BackendSelector;
@@ -64,6 +64,8 @@ pub struct Settings {
     pub regions: Option<Arc<dyn Regions>>,
     /// None: calls of other sites are refused.
     pub sites: Option<Arc<dyn Sites>>,
+    /// None: calls of `mc admin` are refused.
+    pub minio_admin: Option<Arc<dyn MinioAdmin>>,
     /// With `Some("s3.example.com")`, `bucket.s3.example.com` names a bucket. Path style always
     /// works.
     pub base_domain: Option<String>,
@@ -91,6 +93,7 @@ impl Settings {
             promotions: None,
             regions: None,
             sites: None,
+            minio_admin: None,
             base_domain: None,
             website_domain: None,
             providers: None,

@@ -10,6 +10,7 @@ pub mod signature;
 pub mod table;
 
 use http::header::{HeaderName, HeaderValue};
+use http::request::Parts;
 use http::{HeaderMap, Method, Uri, header};
 use percent_encoding::percent_decode_str;
 use vaultaire_proto::{BucketName, ObjectKey, region};
@@ -82,6 +83,40 @@ pub fn parse(
     let address = ClientAddress { bucket_in_host: path.bucket_in_host, ..ClientAddress::default() };
     let id = String::new();
     Ok(ParsedRequest { id, operation, bucket, key, query, absent, address, ignored_headers })
+}
+
+/// The rest of a path of MinIO's admin API, such as `v3/add-user`.
+pub fn minio_admin_path<'uri>(
+    uri: &'uri Uri,
+    headers: &HeaderMap,
+    base: &BaseDomain,
+) -> Option<&'uri str> {
+    let rest = uri.path().strip_prefix("/minio/admin/")?;
+    host(uri, headers).and_then(|host| base.bucket_of(host)).is_none().then_some(rest)
+}
+
+/// Parses a call of MinIO's admin API. Its key is the result of [`minio_admin_path`].
+pub fn parse_minio_admin(head: &Parts, path: &str) -> Result<ParsedRequest, Error> {
+    let Parts { method, uri, headers, .. } = head;
+    let operation = S3Operation::MinioAdmin;
+    let query = Query::parse(uri.query().unwrap_or_default())
+        .ok_or_else(|| Error::new(Code::InvalidURI))?;
+
+    check_header_size(headers)?;
+    if is_form(method, headers) || !signature::check(operation, &query, headers)?.is_empty() {
+        return Err(Error::new(Code::InvalidRequest));
+    }
+
+    Ok(ParsedRequest {
+        id: String::new(),
+        operation,
+        bucket: None,
+        key: Some(object_key(path)?),
+        query,
+        absent: Vec::new(),
+        address: ClientAddress::default(),
+        ignored_headers: 0,
+    })
 }
 
 /// Whether a request is for S3 Control. Terraform asks there for the tags of a bucket once it knows its

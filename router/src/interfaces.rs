@@ -6,6 +6,7 @@ use std::fmt::Debug;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use http::{HeaderMap, StatusCode};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::function::Function;
 use vaultaire_proto::row::replication::ReplicationRule;
@@ -13,6 +14,8 @@ use vaultaire_proto::row::role::TrustedTokens;
 use vaultaire_proto::{BucketId, BucketName, LinkId, ObjectKey};
 
 use crate::error::Error;
+use crate::host::ClientConnection;
+use crate::query::Query;
 
 /// Runs functions. The node has their modules, and calls the *runner*, the process that executes them.
 pub trait Functions: Send + Sync + Debug {
@@ -99,4 +102,22 @@ pub trait Webhooks: Send + Sync + Debug {
 pub trait Sites: Send + Sync + Debug {
     /// Answers a call that was signed with this key. It decides what the key may ask for.
     async fn answer(&self, access_key: &str, encrypted: &[u8]) -> Result<Vec<u8>, Error>;
+}
+
+/// Answers the calls of MinIO's admin API, and decides what their keys may do.
+#[async_trait]
+pub trait MinioAdmin: Send + Sync + Debug {
+    async fn answer(&self, call: MinioAdminCall) -> Result<(StatusCode, Vec<u8>), Error>;
+}
+
+/// A call whose signature was verified.
+#[derive(Debug)]
+pub struct MinioAdminCall {
+    /// The path after the version, such as `add-user`.
+    pub name: String,
+    pub query: Query,
+    pub body: Bytes,
+    pub access_key: String,
+    pub connection: ClientConnection,
+    pub headers: HeaderMap,
 }

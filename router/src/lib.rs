@@ -64,6 +64,7 @@ pub mod markup;
 pub mod memory_budget;
 pub mod metrics;
 pub mod migration;
+pub mod minio_policy;
 pub mod new_version;
 pub mod object_lock;
 pub mod operation;

@@ -43,7 +43,7 @@ operations! {
     GetObjectTagging, PutObjectTagging, DeleteObjectTagging, ListObjectAnnotations, RestoreObject,
     GetObjectLegalHold, GetObjectRetention, PutObjectLegalHold, PutObjectRetention,
     CreateMultipartUpload, UploadPart, UploadPartCopy, ListParts,
-    CompleteMultipartUpload, AbortMultipartUpload, Sts,
+    CompleteMultipartUpload, AbortMultipartUpload, Sts, MinioAdmin,
 }
 
 impl S3Operation {

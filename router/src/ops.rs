@@ -36,6 +36,7 @@ pub mod list_object_versions;
 pub mod list_objects;
 pub mod list_objects_v2;
 pub mod list_parts;
+pub mod minio_admin;
 pub mod object_lock;
 pub mod object_lock_configuration;
 pub mod ownership_controls;
@@ -98,6 +99,7 @@ pub(crate) fn serve(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Repl
         S3Operation::GetBucketReplication
         | S3Operation::PutBucketReplication
         | S3Operation::DeleteBucketReplication => bucket_replication::handle(ctx, call).boxed(),
+        S3Operation::MinioAdmin => minio_admin::handle(ctx, call).boxed(),
         S3Operation::Replicate => replicate::handle(ctx, call).boxed(),
         S3Operation::GetBucketPolicy
         | S3Operation::GetBucketPolicyStatus

@@ -35,7 +35,7 @@ use crate::key_usage::KeyUsage;
 use crate::metrics::Metrics;
 use crate::migration::Migrator;
 use crate::operation::S3Operation;
-use crate::ops::{get_object, post_object, sts};
+use crate::ops::{get_object, minio_admin, post_object, sts};
 use crate::reader::ObjectReader;
 use crate::reply::{self, Reply};
 use crate::s3::{self, S3Handler, Unrouted};
@@ -248,7 +248,13 @@ impl Inner {
         let (mut body, unread) = incoming::guard(body, &self.ctx.budget_in);
         // A client that waits for `100 Continue` has sent nothing. Reading would ask it to send.
         let waits = head.headers.contains_key(EXPECT);
-        let mut parsed = match gate::parse(&head.method, &head.uri, &mut head.headers, &self.base) {
+        let parsed = match gate::minio_admin_path(&head.uri, &head.headers, &self.base) {
+            Some(path) if Box::pin(minio_admin::is_meant(&self.ctx, &head.headers)).await => {
+                gate::parse_minio_admin(&head, path)
+            }
+            _ => gate::parse(&head.method, &head.uri, &mut head.headers, &self.base),
+        };
+        let mut parsed = match parsed {
             Ok(parsed) => parsed,
             Err(error) => {
                 drop(body);

@@ -2,6 +2,7 @@
 
 pub mod membership;
 pub mod run;
+pub mod minio;
 pub mod reload;
 pub mod liveness;
 pub mod stopped;

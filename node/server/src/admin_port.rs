@@ -45,7 +45,7 @@ type Messages = BoxStream<'static, Result<Bytes, Status>>;
 pub async fn serve(
     listener: TcpListener,
     api: Arc<AdminApi>,
-    authorizer: Authorizer,
+    authorizer: Arc<Authorizer>,
     stop: CancellationToken,
 ) -> Result<(), Error> {
     let (health, health_service) = tonic_health::server::health_reporter();
@@ -59,7 +59,6 @@ pub async fn serve(
     let open = Routes::new(health_service)
         .add_service(reflection().build_v1().map_err(failed)?)
         .add_service(reflection().build_v1alpha().map_err(failed)?);
-    let authorizer = Arc::new(authorizer);
     let routes = open.into_axum_router().fallback(move |request| answer(api, authorizer, request));
     let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
     let server = Server::builder().add_routes(routes.into());

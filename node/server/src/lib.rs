@@ -6,5 +6,6 @@
 pub mod admin_port;
 pub mod adoption;
 pub mod imports;
+pub mod minio_admin;
 pub mod observe;
 pub mod start;

@@ -47,7 +47,7 @@ pub fn of(operation: S3Operation, is_versioned: bool) -> &'static [&'static str]
         // They need no bucket.
         (Op::ListBuckets | Op::CreateBucket | Op::Sts, _) => &[],
         // Each object is checked by itself.
-        (Op::DeleteObjects | Op::Replicate, _) => &[],
+        (Op::DeleteObjects | Op::Replicate | Op::MinioAdmin, _) => &[],
         (Op::GetObject | Op::HeadObject, false) => &["s3:GetObject"],
         (Op::GetObject | Op::HeadObject, true) => &["s3:GetObjectVersion"],
         (Op::GetObjectAttributes, false) => &["s3:GetObject", "s3:GetObjectAttributes"],

@@ -101,6 +101,7 @@ pub fn way(operation: S3Operation) -> Way {
         | Op::GetBucketNotificationConfiguration
         | Op::GetBucketReplication
         | Op::Replicate
+        | Op::MinioAdmin
         | Op::Sts => Way::Here,
     }
 }

@@ -60,8 +60,8 @@ impl Error {
             ),
             Rejection::OtherVersion => Self::with(
                 Code::InvalidArgument,
-                "The key has another version with this id, or another null version; delete that \
-                 version at the destination first.",
+                "The key has another version with this id, or another null version. Compare the two, delete \
+                 only the one that you do not need, and run `vaultaire replication retry`.",
             ),
             Rejection::Superseded => {
                 Self::slow_down("The object has changed meanwhile; try again.")

@@ -502,6 +502,7 @@ mod tests {
                     | S3Operation::UploadPartCopy
                     | S3Operation::PostObject
                     | S3Operation::Sts
+                    | S3Operation::MinioAdmin
             );
             assert!(found != by_header, "{operation:?}");
         }

@@ -174,8 +174,9 @@ impl<'a> Fetch<'a> {
             }
         }
 
-        // SeaweedFS compares the condition with the current version, whichever one is named.
-        if object.version.is_none() {
+        // SeaweedFS compares the condition with the current version, whichever one is named. MinIO compares it with the
+        // encrypted ETag of a folder marker. The response's ETag is checked anyway.
+        if object.version.is_none() && self.original.size_bytes > 0 {
             request.headers.insert(IF_MATCH, headers::etag(self.original.etag));
         }
         request.headers.insert("x-amz-checksum-mode", HeaderValue::from_static("ENABLED"));

@@ -21,6 +21,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::markup::Markup;
+use crate::minio_policy::original;
 use crate::operation::S3Operation;
 use crate::reply::{self, Reply};
 use crate::request_id::ScopedRequestId;
@@ -83,7 +84,9 @@ fn read(ctx: &Context, call: &Call, bucket: &Bucket, extras: BucketExtras) -> Re
         xml.close("PolicyStatus");
         return Ok(reply::raw_xml(xml.finish()));
     }
-    let mut answer = Reply::new(Body::from(extras.policy));
+
+    let written = original::in_bucket_policy(bucket.name.as_str(), &extras.policy);
+    let mut answer = Reply::new(Body::from(written.unwrap_or(extras.policy)));
     answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     Ok(answer)
 }

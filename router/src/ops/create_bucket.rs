@@ -98,6 +98,10 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             let is_allowed = is_lenient && requested.hold_in(ctx, &bucket).await?;
             (bucket, is_allowed)
         }
+        Response::Rejected(Rejection::BucketAlreadyExists) if is_shared(ctx, &call).await? => {
+            let error = Error::new(Code::BucketAlreadyOwnedByYou);
+            return Err(error.detail("BucketName", name.as_str()));
+        }
         Response::Rejected(rejection) => {
             return Err(Error::from(rejection).detail("BucketName", name.as_str()));
         }
@@ -114,6 +118,16 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let mut answer = reply::empty(StatusCode::OK);
     reply::set_header(&mut answer, LOCATION, format!("/{name}"));
     Ok(answer)
+}
+
+/// Whether the caller's policies allow `s3:CreateBucket` on another user's bucket too. Such users share their buckets
+/// as those of one AWS account do, and tools such as rclone create a bucket before each upload.
+async fn is_shared(ctx: &Context, call: &Call) -> Result<bool, Error> {
+    let bucket = access::read(ctx, call.bucket_name()?).await?;
+    let Some(bucket) = bucket.filter(|_| call.identity.is_restricted()) else { return Ok(false) };
+
+    let wanted = Wanted { actions: &["s3:CreateBucket"], ..Wanted::of(call) };
+    Ok(access::refusal(ctx, &bucket, wanted).await?.is_none())
 }
 
 /// The settings that a request names.

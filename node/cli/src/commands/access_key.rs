@@ -134,6 +134,7 @@ async fn add(
         valid_ms: options.valid.unwrap_or_default(),
         policy: policy_file::read_optional(options.policy.as_deref())?,
         description: options.description.unwrap_or_default(),
+        replaces_secret: false,
     };
     let key = client.call(request).await?.key.unwrap_or_default();
     output.print(&to_json(&key), || format!("user        {name}\naccess key  {}", key.access_key))

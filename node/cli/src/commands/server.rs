@@ -1,6 +1,6 @@
 //! `vaultaire server`: runs the node that a configuration file or the environment describes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use tokio_util::task::AbortOnDropHandle;
@@ -9,6 +9,7 @@ use vaultaire_server::start::{environment, notify};
 
 use crate::output::Output;
 use crate::process::liveness::Liveness;
+use crate::process::minio::{self, MinioArgs};
 use crate::process::reload::{self, SettingsSource};
 use crate::process::run::{Overrides, Signals, run_until_stopped, start};
 use crate::process::self_join;
@@ -18,6 +19,7 @@ Environment variables for the first start:
   VAULTAIRE_ROOT_ACCESS_KEY  Access key of the administrator
   VAULTAIRE_ROOT_SECRET_KEY  Secret key of the administrator
   VAULTAIRE_BUCKETS          Buckets to create, separated by commas
+With DIR, MINIO_ROOT_USER and MINIO_ROOT_PASSWORD replace the first two.
 Append _FILE to the name of a key variable to read the value from a file.";
 
 #[derive(Debug, clap::Args)]
@@ -47,6 +49,8 @@ pub struct Args {
     demo_calendar: Option<PathBuf>,
     #[command(flatten)]
     overrides: Overrides,
+    #[command(flatten)]
+    minio: MinioArgs,
 }
 
 #[derive(Serialize)]
@@ -69,10 +73,16 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         return Err(Error::Problem("the process that started this node has ended".to_owned()));
     }
     let hangups = reload::hangups()?;
-    let Args { config, data_dir, overrides, .. } = args;
-    let source = SettingsSource { config, data_dir, overrides };
+    let Args { config, data_dir, overrides, minio, .. } = args;
+    let directory = minio.directory()?.map(Path::to_owned);
+    let minio = directory.is_some().then_some(minio);
+    let source = SettingsSource { config, data_dir: directory.or(data_dir), overrides, minio };
     let text = source.text();
     let mut settings = source.read()?;
+    if source.minio.is_some() {
+        minio::require_root(&settings)?;
+        minio::warn_of_ignored_variables();
+    }
     settings.taken_over = args.take_over;
     if let Some(file) = &args.demo_calendar {
         settings.follow_demo(file);

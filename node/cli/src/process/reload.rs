@@ -12,6 +12,7 @@ use vaultaire_runtime::config::file::Config;
 use vaultaire_runtime::config::settings::Settings;
 use vaultaire_server::start::live_settings::LiveSettings;
 
+use crate::process::minio::{self, MinioArgs};
 use crate::process::run::Overrides;
 
 /// How often the files are looked at.
@@ -24,13 +25,22 @@ pub struct SettingsSource {
     pub config: Option<PathBuf>,
     pub data_dir: Option<PathBuf>,
     pub overrides: Overrides,
+    /// `None` unless the server was started as MinIO is.
+    pub minio: Option<MinioArgs>,
 }
 
 impl SettingsSource {
     pub fn read(&self) -> Result<Settings, Error> {
-        let config = read_config(self.config.as_deref(), self.data_dir.as_deref())?;
+        let mut config = read_config(self.config.as_deref(), self.data_dir.as_deref())?;
+        if self.minio.is_some() {
+            minio::allow_cross_origin_requests(&mut config);
+        }
+
         let user = config.first.user.clone();
         let mut settings = config.settle()?;
+        if let Some(minio) = &self.minio {
+            minio.apply(&mut settings)?;
+        }
         environment::override_first(&mut settings.first, user, &|name| std::env::var_os(name))?;
         self.overrides.clone().apply(&mut settings)?;
         settings.check()?;

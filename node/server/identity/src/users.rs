@@ -29,6 +29,7 @@ use vaultaire_proto::row::identity::{Entity, SsoAccount};
 use vaultaire_proto::row::{User, role};
 use vaultaire_proto::{Consistency, NodeId, Rejection, UserId};
 use vaultaire_router::local::LocalClient;
+use vaultaire_router::minio_policy::original;
 use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_runtime::grpc::handler::reads;
 use vaultaire_runtime::grpc::names;
@@ -148,7 +149,7 @@ pub async fn find_even_deleted(ctx: &IdentityContext, resource: &str) -> Result<
     found.map(|user| user.id).ok_or_else(|| rejected(resource, Rejection::NoSuchUser))
 }
 
-/// Reports the stored policies that have unknown variables. Earlier releases accepted them.
+/// Reports the policies of earlier releases that have unknown variables, or were migrated without their original.
 pub async fn warnings(proposer: &Proposer) -> Result<Vec<String>, Error> {
     let catalog = proposer.catalog();
     let mut warnings = Vec::new();
@@ -173,12 +174,22 @@ pub async fn warnings(proposer: &Proposer) -> Result<Vec<String>, Error> {
     for group in queries::user_groups(catalog, Consistency::Stale).await? {
         check("group", &group.name, Policy::parse_of_user(&group.policy).ok());
     }
+
+    let mut public = Vec::new();
     for bucket in buckets::all(proposer).await? {
         if bucket.has_policy {
             let extras = queries::bucket_extras(catalog, Consistency::Stale, bucket.id).await?;
             let name = bucket.name.as_str();
             check("bucket", name, Policy::parse(&extras.policy, name).ok());
+
+            if original::is_missing(name, &extras.policy) {
+                public.push(format!(
+                    "bucket {name} has a public policy that `mc anonymous set` cannot change, although \
+                     that command reports success; delete the policy with DeleteBucketPolicy, and set it again"
+                ));
+            }
         }
     }
+    warnings.append(&mut public);
     Ok(warnings)
 }

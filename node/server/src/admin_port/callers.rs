@@ -35,7 +35,7 @@ pub(super) struct AccessRequest {
     pub ip: Option<IpAddr>,
 }
 
-pub(super) struct Caller {
+pub(crate) struct Caller {
     pub attribution: Attribution,
     pub permission: Permission,
 }
@@ -59,21 +59,31 @@ impl AccessRequest {
             tokio::time::sleep(sign_in::WRONG_SECRET_PAUSE).await;
             return Err(status::wrong_key());
         };
-        self.authorize_key(key).await
-    }
 
-    async fn authorize_key(&self, key: AccessKey) -> Result<Caller, Status> {
         let connection = ClientConnection { tls_version: None, ip: self.ip };
-        let client = LocalClient::new(self.authorizer.service.clone(), connection, &self.headers)
+        self.authorizer.authorize_key(key, self.method, connection, &self.headers).await
+    }
+}
+
+impl Authorizer {
+    /// Checks the permission of a key whose holder has been authenticated.
+    pub(crate) async fn authorize_key(
+        &self,
+        key: AccessKey,
+        method: &'static str,
+        connection: ClientConnection,
+        headers: &HeaderMap,
+    ) -> Result<Caller, Status> {
+        let client = LocalClient::new(self.service.clone(), connection, headers)
             .acting_as(Identity::of(key.clone()));
         let granted = permission_of(&client, &key).await?;
 
         let address = client.address();
         let access_key = key.access_key;
-        let needed = Permission::of_method(self.method);
+        let needed = Permission::of_method(method);
         let Some(permission) = granted.filter(|granted| *granted >= needed) else {
-            tracing::info!(call = self.method, access_key, address, "admin call denied");
-            return Err(status::not_permitted(self.method, needed.requirement()));
+            tracing::info!(call = method, access_key, address, "admin call denied");
+            return Err(status::not_permitted(method, needed.requirement()));
         };
 
         let attribution = Attribution {

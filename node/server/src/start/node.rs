@@ -51,6 +51,7 @@ use vaultaire_storage::cache::ReadCache;
 
 use crate::admin_port;
 use crate::admin_port::callers::Authorizer;
+use crate::minio_admin::MinioAdminService;
 use crate::observe::http::page_guard::PageGuard;
 use crate::observe::http::{self, HttpState};
 use crate::observe::maintenance::MaintenanceCheck;
@@ -309,6 +310,7 @@ impl Node {
         ));
         self.ready.watch_regions(Arc::clone(&failback));
         let sites = Arc::new(SiteService::default());
+        let minio_admin = Arc::new(MinioAdminService::default());
         let greeter =
             Greeter { proposer: engine.proposer.clone(), cipher: Arc::clone(&engine.cipher) };
         let cache = settings.cache.clone().map(ReadCache::new).map(Arc::new);
@@ -341,6 +343,7 @@ impl Node {
                 functions: Some(Arc::clone(&planner.functions) as _),
                 defaults: Arc::clone(&self.live.defaults),
                 sites: Some(Arc::clone(&sites) as _),
+                minio_admin: Some(Arc::clone(&minio_admin) as _),
                 accesses: notes.clone().map(|notes| notes as _),
                 promotions: Some(Arc::clone(&read_accounts) as _),
                 regions: Some(Arc::clone(&failback) as _),
@@ -387,10 +390,11 @@ impl Node {
         sites.attach(&contexts.replication);
         self.ready.watch_backups(&self.backups);
         self.ready.watch_voters(MaintenanceCheck::new(&contexts.members));
-        let authorizer = Authorizer {
+        let authorizer = Arc::new(Authorizer {
             identity: Arc::clone(&contexts.console.identity),
             service: service.clone(),
-        };
+        });
+        minio_admin.attach(&contexts.api, &authorizer);
         let console = (ports.console)(service.clone(), contexts.console, settings.console.clone());
         let _ = http_state.console.set(console.pages);
         let tls = ports.server_tls.map(|tls| tls.server);

@@ -1,10 +1,9 @@
 //! Imports the users, groups and service accounts of MinIO's IAM export. `export` reads the file,
-//! `translation` turns it into the cluster's identities, and `policy` translates each policy. A node
+//! and `translation` turns it into the cluster's identities and policies. A node
 //! compares the result with the cluster and applies it.
 
 mod export;
 mod translation;
-mod policy;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -13,17 +12,20 @@ use serde::Serialize;
 use tonic::Code;
 use vaultaire_cluster::error::Error;
 use vaultaire_identity::users::migration::marks;
-use vaultaire_proto::policy::Policy;
+use vaultaire_proto::policy::{POLICY_BYTES_MAX, Policy};
+use vaultaire_router::minio_policy::{self, Subject, original};
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names;
 
 use self::export::Export;
-use self::policy::Subject;
 use super::archive::Archive;
 use crate::client::{Client, refused};
 
 /// The longest name of a user or a group.
 const NAME_LEN_MAX: usize = 64;
+
+/// Room for the `Id` that the cluster gives an imported bucket policy.
+const MARK_BYTES_MAX: usize = 100;
 
 #[derive(Debug, clap::Args)]
 pub struct IdentityArgs {
@@ -227,12 +229,16 @@ pub async fn check_owner(client: &Client, source: &Source<'_>) -> Result<bool, E
 pub fn translate_bucket_policy(bucket: &str, text: &str) -> Result<BucketPolicy, String> {
     let document: serde_json::Value =
         serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
-    let translated = policy::translate(&document, Subject::Anonymous { bucket })?;
+    let translated = minio_policy::translate(&document, Subject::Anonymous { bucket })?;
     if translated.statements.is_empty() {
         return Ok(BucketPolicy { policy: None, notes: translated.notes });
     }
 
-    let written = policy::document(&translated.statements);
+    // A long policy may not have room for its original. Health then names the bucket.
+    let mut written = original::of_bucket(&translated.statements, &document);
+    if written.len() > POLICY_BYTES_MAX - MARK_BYTES_MAX {
+        written = minio_policy::document(&translated.statements);
+    }
     Policy::parse(&written, bucket).map_err(|error| error.to_string())?;
     Ok(BucketPolicy { policy: Some(written), notes: translated.notes })
 }

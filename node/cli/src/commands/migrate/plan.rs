@@ -22,6 +22,16 @@ use super::{Args, BUCKETS_AT_ONCE, archive};
 use crate::client::{Client, key_export, owner};
 use crate::output::{STDOUT, bare, bytes};
 
+/// Server-wide behavior that no bucket setting shows.
+const DIFFERENCES_FROM_MINIO: [&str; 3] = [
+    "MinIO answers CORS requests from every origin by default; if browsers use these buckets, set \
+     s3.cors_origins on the nodes before you switch the endpoint",
+    "uploads that name one of MinIO's KMS keys fail after the cutover, unless you first create a key of \
+     that name with `vaultaire encryption key create`",
+    "as at Amazon S3, a missing key gives 403 instead of 404 to users who may not list the bucket, UTF-8 \
+     metadata is returned in the encoding of RFC 2047, and responses have no header for nosniff",
+];
+
 const ACCEPT_OUTDATED: &str = "--accept-outdated-identities";
 
 #[derive(Default)]
@@ -347,6 +357,9 @@ impl Plan {
         if self.import.is_none() {
             let how = if is_minio { " without --iam-export" } else { "" };
             self.notes.push(format!("this run migrates no users, keys or their policies{how}"));
+        }
+        if is_minio {
+            self.notes.extend(DIFFERENCES_FROM_MINIO.map(str::to_owned));
         }
         if is_minio && args.bucket_export.is_none() {
             self.notes.push("this run migrates no quotas without --bucket-export".to_owned());

@@ -190,8 +190,15 @@ async fn add_key(
     ctx: &IdentityContext,
     request: admin::AddKeyRequest,
 ) -> Result<admin::AddKeyResponse, Error> {
-    let admin::AddKeyRequest { user, access_key, secret_key, valid_ms, policy, description } =
-        request;
+    let admin::AddKeyRequest {
+        user,
+        access_key,
+        secret_key,
+        valid_ms,
+        policy,
+        description,
+        replaces_secret,
+    } = request;
     let name = names::user(&user)?;
     let credentials = Credentials { access_key, secret_key: Secret::new(secret_key) };
     check_chosen(&credentials)?;
@@ -214,7 +221,16 @@ async fn add_key(
         let holder = names::within(names::USERS, &holder)?;
         return Err(Error::Unmet(format!("access key {access_key} belongs to {holder}")));
     }
-    if ctx.cipher.decrypt_secret_key(access_key, &row.encrypted_secret)? != credentials.secret_key {
+
+    let secret_key = ctx.cipher.decrypt_secret_key(access_key, &row.encrypted_secret)?;
+    let has_other_secret = secret_key != credentials.secret_key;
+    if replaces_secret {
+        if has_other_secret {
+            replace_secret(ctx, row.clone(), &credentials.secret_key).await?;
+        }
+        return Ok(admin::AddKeyResponse { key: Some(to_proto(row, user)) });
+    }
+    if has_other_secret {
         return Err(Error::Unmet(format!(
             "access key {access_key} has another secret; delete it first to give it this one"
         )));
@@ -233,6 +249,19 @@ async fn add_key(
         return Ok(admin::AddKeyResponse { key: Some(to_proto(row, user)) });
     };
     Err(Error::Unmet(format!("access key {access_key} {why}")))
+}
+
+async fn replace_secret(
+    ctx: &IdentityContext,
+    row: AccessKey,
+    secret: &Secret,
+) -> Result<(), Error> {
+    let subject = format!("access key {}", row.access_key);
+    let entity = Entity::Key(row.access_key.clone());
+    let encrypted_secret = ctx.cipher.encrypt_secret_key(&row.access_key, secret);
+
+    let change = IdentityChange::ReplaceKey { key: AccessKey { encrypted_secret, ..row } };
+    revisions::change(ctx, &subject, entity, change).await
 }
 
 /// Whether a key was created with this lifetime. A repeated call would compute a later expiry.

@@ -28,6 +28,13 @@ const BACKEND: &str = "hot";
 const ROOT_USER: &str = "admin";
 const FILE_BYTES_MAX: u64 = 4096;
 
+/// The names of the variables with the root credentials.
+#[derive(Clone, Copy, Debug)]
+pub struct RootVariables {
+    pub access_key: &'static str,
+    pub secret_key: &'static str,
+}
+
 /// Looks up an environment variable.
 pub type Variables<'a> = &'a dyn Fn(&str) -> Option<OsString>;
 
@@ -49,7 +56,8 @@ pub fn override_first(
     user: Option<String>,
     variables: Variables<'_>,
 ) -> Result<(), Error> {
-    if let Some(credentials) = root_credentials(variables)? {
+    let names = RootVariables { access_key: ACCESS_KEY, secret_key: SECRET_KEY };
+    if let Some(credentials) = root_credentials(names, variables)? {
         let name = user.unwrap_or_else(|| ROOT_USER.to_owned());
         first.user = Some(FirstUser { name, credentials });
         first.is_root = true;
@@ -64,6 +72,19 @@ pub fn override_first(
     Ok(())
 }
 
+/// Takes the root credentials from MinIO's variables. As there, the root user has the name of its access key.
+pub fn override_root(
+    first: &mut FirstStart,
+    names: RootVariables,
+    variables: Variables<'_>,
+) -> Result<(), Error> {
+    let Some(credentials) = root_credentials(names, variables)? else { return Ok(()) };
+
+    first.user = Some(FirstUser { name: credentials.access_key.clone(), credentials });
+    first.is_root = true;
+    Ok(())
+}
+
 fn bucket_name(entry: &str) -> Result<String, Error> {
     let name = entry.trim();
     BucketName::parse(name).map_err(|invalid| {
@@ -73,26 +94,30 @@ fn bucket_name(entry: &str) -> Result<String, Error> {
     Ok(name.to_owned())
 }
 
-fn root_credentials(variables: Variables<'_>) -> Result<Option<Credentials>, Error> {
+fn root_credentials(
+    names: RootVariables,
+    variables: Variables<'_>,
+) -> Result<Option<Credentials>, Error> {
     let missing = |name: &str| {
         let why = format!(
             "is not set, and root credentials need both an access key and a secret key: set {name} or {name}_FILE"
         );
         Err(Error::setting(name, why))
     };
-    let access_key = text_or_file(ACCESS_KEY, variables)?;
-    let secret_key = text_or_file(SECRET_KEY, variables)?;
+    let access_key = text_or_file(names.access_key, variables)?;
+    let secret_key = text_or_file(names.secret_key, variables)?;
 
     let credentials = match (access_key, secret_key) {
         (None, None) => return Ok(None),
-        (None, Some(_)) => return missing(ACCESS_KEY),
-        (Some(_), None) => return missing(SECRET_KEY),
+        (None, Some(_)) => return missing(names.access_key),
+        (Some(_), None) => return missing(names.secret_key),
         (Some(access_key), Some(secret)) => {
             Credentials { access_key, secret_key: Secret::new(secret) }
         }
     };
-    check_chosen(&credentials)
-        .map_err(|error| Error::setting(format!("{ACCESS_KEY}, {SECRET_KEY}"), error))?;
+    check_chosen(&credentials).map_err(|error| {
+        Error::setting(format!("{}, {}", names.access_key, names.secret_key), error)
+    })?;
     Ok(Some(credentials))
 }
 

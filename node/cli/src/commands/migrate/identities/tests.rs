@@ -67,7 +67,7 @@ fn a_user_keeps_its_status_and_gets_no_permission_by_default() {
     assert!(ann.is_disabled);
     assert_eq!(ann.policy, NO_PERMISSIONS);
     assert_eq!(ann.groups, ["staff"]);
-    assert_eq!(import.request.groups[0].policy, policy::no_access());
+    assert_eq!(import.request.groups[0].policy, minio_policy::no_access());
 }
 
 #[test]

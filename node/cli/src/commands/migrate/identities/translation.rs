@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use vaultaire_identity::users::migration::{check_key, check_user_name};
 use vaultaire_identity::users::rules::check_group;
+use vaultaire_router::minio_policy::{self as policy, Subject};
 use vaultaire_runtime::admin::{MigrateIdentitiesRequest, MigratedKey, MigratedUser, UserGroup};
 
 use super::export::{Export, Mapping, ServiceAccount, Status};
-use super::policy::{self, Subject};
 use super::{IdentityArgs, Report, Source};
 
 struct Translator<'a> {
@@ -232,7 +232,7 @@ impl Translator<'_> {
     /// One document with the statements of all policies that a mapping names.
     fn merged_policies(&mut self, mapping: Option<&Mapping>) -> String {
         let export = self.export;
-        let subject = Subject::User { owner: self.owner };
+        let subject = Subject::User { owner: Some(self.owner) };
 
         let mut statements = Vec::new();
         for name in mapping.into_iter().flat_map(Mapping::policies) {

@@ -6,6 +6,7 @@
 mod actions;
 mod resources;
 mod conditions;
+pub mod original;
 
 use std::collections::BTreeMap;
 
@@ -25,8 +26,8 @@ const ELEMENTS: [&str; 8] =
 /// The kind of principal that a policy applies to.
 #[derive(Clone, Copy)]
 pub enum Subject<'a> {
-    /// A user or a group. Its Allows hold only in buckets of the group that has the owner's name.
-    User { owner: &'a str },
+    /// A user or a group. With an owner, its Allows hold only in buckets of the group that has the owner's name.
+    User { owner: Option<&'a str> },
     /// A service account, which the policy only narrows.
     Session { is_of_root: bool },
     /// Unsigned requests to a bucket.
@@ -43,6 +44,8 @@ enum Effect {
 pub struct Translated {
     pub statements: Vec<Value>,
     pub notes: Vec<String>,
+    /// Why each Allow was left out that could not be translated. The notes say so too.
+    pub omissions: Vec<String>,
 }
 
 /// A statement of MinIO that is about S3.
@@ -80,6 +83,7 @@ pub fn translate(document: &Value, subject: Subject<'_>) -> Result<Translated, S
                 translated
                     .notes
                     .push(format!("the Allow of statement {number} is left out: {why}"));
+                translated.omissions.push(format!("statement {number}: {why}"));
             }
             (Err(why), Effect::Deny) => {
                 return Err(format!("the Deny of statement {number} cannot be enforced: {why}"));
@@ -212,7 +216,7 @@ impl Statement<'_> {
         statement[element] = json!(resources);
 
         match self.subject {
-            Subject::User { owner } if self.effect == Effect::Allow => {
+            Subject::User { owner: Some(owner) } if self.effect == Effect::Allow => {
                 conditions.require(OWNER_GROUP, owner);
             }
             Subject::Anonymous { .. } => {

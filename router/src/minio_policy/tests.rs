@@ -4,7 +4,7 @@ use vaultaire_proto::policy::{Decision, Facts, Principal, Request};
 
 use super::*;
 
-const USER: Subject<'static> = Subject::User { owner: "owner" };
+const USER: Subject<'static> = Subject::User { owner: Some("owner") };
 const SESSION: Subject<'static> = Subject::Session { is_of_root: false };
 const MIGRATED: [(&str, &str); 2] =
     [("vaultaire:bucketownergroup", "owner"), ("aws:username", "ann")];

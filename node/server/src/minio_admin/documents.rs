@@ -1,0 +1,168 @@
+//! Stores MinIO's named policies in the cluster's groups. It performs no IO.
+//!
+//! A named policy is the group `policy+NAME`, and the users that it is attached to are its members. Groups cannot
+//! contain groups, so a MinIO group has a copy of the statements of its policies. The `Id` of each stored policy
+//! records its source: the document as it was written, or the names of the attached policies.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use vaultaire_proto::policy::NO_PERMISSIONS;
+use vaultaire_proto::policy::actions::{OPERATE, VIEW};
+use vaultaire_router::minio_policy::{self, Subject};
+
+const GROUP_PREFIX: &str = "policy+";
+const DOCUMENT_MARK: &str = "minio:";
+const GROUP_MARK: &str = "minio-group:";
+
+pub const OF_USERS: Subject<'static> = Subject::User { owner: None };
+pub const OF_KEYS: Subject<'static> = Subject::Session { is_of_root: false };
+
+/// The settings of a MinIO group.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupSettings {
+    pub policies: BTreeSet<String>,
+    pub is_disabled: bool,
+}
+
+pub fn group_of(policy: &str) -> String {
+    format!("{GROUP_PREFIX}{policy}")
+}
+
+pub fn policy_of(group: &str) -> Option<&str> {
+    group.strip_prefix(GROUP_PREFIX)
+}
+
+/// The policies that exist without being created.
+pub fn built_in() -> BTreeMap<String, Value> {
+    let of_buckets = |actions: &[&str]| json!({ "Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::*"] });
+    let of_server = |action: &str| json!({ "Effect": "Allow", "Action": [action] });
+
+    let policies = [
+        ("readwrite", vec![of_buckets(&["s3:*"])]),
+        ("readonly", vec![of_buckets(&["s3:GetBucketLocation", "s3:GetObject"])]),
+        ("writeonly", vec![of_buckets(&["s3:PutObject"])]),
+        ("diagnostics", vec![of_server("admin:ServerInfo")]),
+        ("consoleAdmin", vec![of_server("admin:*"), of_buckets(&["s3:*"])]),
+    ];
+    let documents = policies.map(|(name, statements)| {
+        (name.to_owned(), json!({ "Version": "2012-10-17", "Statement": statements }))
+    });
+    BTreeMap::from(documents)
+}
+
+/// The policy to store for a document, or why it cannot have the effect that it has at MinIO.
+pub fn translate(document: &Value, subject: Subject<'_>) -> Result<String, String> {
+    let mut translated = minio_policy::translate(document, subject)?;
+    if let Some(omission) = translated.omissions.pop() {
+        return Err(omission);
+    }
+
+    let written = match &document["Statement"] {
+        Value::Array(statements) => statements.as_slice(),
+        one => std::slice::from_ref(one),
+    };
+    translated.statements.extend(written.iter().filter_map(administration));
+    Ok(with_id(&translated.statements, format!("{DOCUMENT_MARK}{document}")))
+}
+
+/// The cluster does not divide administration into actions. So only an Allow of all grants it, and a Deny of any
+/// withdraws it.
+fn administration(statement: &Value) -> Option<Value> {
+    let actions: Vec<&str> = match &statement["Action"] {
+        Value::Array(actions) => actions.iter().filter_map(Value::as_str).collect(),
+        one => one.as_str().into_iter().collect(),
+    };
+
+    if statement["Effect"] == "Deny" {
+        let is_of_s3 = !actions.is_empty() && actions.iter().all(|one| one.starts_with("s3:"));
+        let deny = json!({ "Effect": "Deny", "Action": [OPERATE, VIEW], "Resource": "*" });
+        return (!is_of_s3).then_some(deny);
+    }
+
+    let allows_all = actions.contains(&"admin:*") && statement["Condition"].is_null();
+    allows_all.then(|| json!({ "Effect": "Allow", "Action": [OPERATE], "Resource": "*" }))
+}
+
+/// The document as it was written, or the stored policy if that was changed in another way.
+pub fn original(stored: &str, subject: Subject<'_>) -> Value {
+    let policy = parse(stored);
+    let written = policy["Id"].as_str().and_then(|id| id.strip_prefix(DOCUMENT_MARK)).map(parse);
+
+    let is_in_effect =
+        |written: &Value| translate(written, subject).is_ok_and(|text| parse(&text) == policy);
+    written.filter(is_in_effect).unwrap_or(policy)
+}
+
+/// Whether a policy that `mc admin` has not written has an effect.
+pub fn has_statements(stored: &str) -> bool {
+    !stored.is_empty() && parse(stored)["Statement"] != parse(NO_PERMISSIONS)["Statement"]
+}
+
+impl GroupSettings {
+    /// `None`: the group has a policy that `mc admin` has not written.
+    pub fn of(stored: &str) -> Option<Self> {
+        match parse(stored)["Id"].as_str().and_then(|id| id.strip_prefix(GROUP_MARK)) {
+            Some(settings) => serde_json::from_str(settings).ok(),
+            None => (!has_statements(stored)).then(Self::default),
+        }
+    }
+
+    /// The policy to store, given the policies of all groups. A disabled group denies every request, as at MinIO.
+    pub fn policy(&self, groups: &BTreeMap<String, String>) -> String {
+        let attached = self.policies.iter().filter_map(|name| groups.get(&group_of(name)));
+        let mut statements: Vec<Value> =
+            attached.flat_map(|stored| statements_of(stored)).collect();
+
+        if self.is_disabled {
+            statements = statements_of(&minio_policy::no_access());
+            statements
+                .push(json!({ "Effect": "Deny", "Action": [OPERATE, VIEW], "Resource": "*" }));
+        }
+        with_id(&statements, format!("{GROUP_MARK}{}", json!(self)))
+    }
+}
+
+fn statements_of(stored: &str) -> Vec<Value> {
+    match parse(stored).get("Statement") {
+        Some(Value::Array(statements)) => statements.clone(),
+        one => one.into_iter().cloned().collect(),
+    }
+}
+
+fn with_id(statements: &[Value], id: String) -> String {
+    let mut policy = parse(&minio_policy::document(statements));
+    policy["Id"] = id.into();
+    policy.to_string()
+}
+
+fn parse(text: &str) -> Value {
+    serde_json::from_str(text).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use vaultaire_proto::policy::Policy;
+
+    use super::*;
+
+    #[test]
+    fn built_in_policies_are_valid_and_only_one_administers() {
+        for (name, document) in built_in() {
+            let stored = translate(&document, OF_USERS).unwrap();
+
+            Policy::parse_of_user(&stored).unwrap().check_new(true).unwrap();
+            assert_eq!(original(&stored, OF_USERS), document);
+            assert_eq!(stored.contains(OPERATE), name == "consoleAdmin");
+        }
+    }
+
+    #[test]
+    fn a_policy_that_was_edited_elsewhere_is_shown_as_it_is() {
+        let stored = translate(&built_in()["readonly"], OF_USERS).unwrap();
+        let edited = stored.replace("s3:GetObjectVersion", "s3:PutObject");
+
+        assert_eq!(original(&edited, OF_USERS), parse(&edited));
+    }
+}

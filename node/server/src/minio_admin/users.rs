@@ -1,0 +1,207 @@
+//! `mc admin user`. A MinIO user is a restricted user with an access key of the same name.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use vaultaire_identity::users::migration::{check_key, check_user_name};
+use vaultaire_proto::row::replication::USER_PREFIX;
+use vaultaire_router::error::Error;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::{KEYS, USERS};
+
+use super::caller::{Answer, Caller, done, invalid, is_disabled, missing, plain, status_name};
+use super::documents;
+
+/// Stands for a policy without a name, such as one that a migration has imported.
+pub const OWN_POLICY: &str = "(inline)";
+
+/// Enough for a million users or keys.
+const PAGES_MAX: usize = 1000;
+const PAGE_SIZE: u32 = 1000;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct NewUser {
+    secret_key: String,
+    #[serde(default)]
+    policy: String,
+    status: String,
+}
+
+pub async fn add(caller: &Caller) -> Answer {
+    let name = caller.parameter("accessKey")?;
+    let NewUser { secret_key, policy, status } = caller.encrypted_body().await?;
+    let is_disabled = is_disabled(&status)?;
+    if !policy.is_empty() {
+        return Err(invalid("attach the policy after the user is added"));
+    }
+
+    let key = admin::MigratedKey { access_key: name.to_owned(), secret_key, ..Default::default() };
+    let checked = check_key(&key).and_then(|()| check_user_name(name));
+    checked.map_err(|error| invalid(error.to_string()))?;
+
+    let user = format!("{USERS}{name}");
+    let former = find(caller, name).await?;
+    let former_key = find_key(caller, name).await?;
+    refuse_takeover(caller, name, former.as_ref(), former_key.as_ref()).await?;
+
+    if former.is_none() {
+        caller.ask(admin::CreateUserRequest { user: user.clone(), ..Default::default() }).await?;
+    }
+
+    // The secret changes first, so that a disabled user never works with its former one.
+    let was_disabled = former.is_some_and(|former| former.is_disabled);
+    let request = admin::AddKeyRequest {
+        user: user.clone(),
+        access_key: key.access_key,
+        secret_key: key.secret_key,
+        replaces_secret: true,
+        ..Default::default()
+    };
+    caller.ask(request).await?;
+
+    if is_disabled != was_disabled {
+        caller.ask(admin::SetUserStatusRequest { user, is_disabled }).await?;
+    }
+    done()
+}
+
+/// A new secret must not get the permissions of a user that was created in another way. A user without any permission
+/// or key is left by an interrupted call.
+async fn refuse_takeover(
+    caller: &Caller,
+    name: &str,
+    user: Option<&admin::User>,
+    key: Option<&admin::Key>,
+) -> Result<(), Error> {
+    let why = match (user, key) {
+        _ if name == caller.call.access_key => "is the access key of this request",
+        (Some(user), Some(key)) if key.user == user.name => return Ok(()),
+        (_, Some(_)) => "is an access key of another user",
+        (None, None) => return Ok(()),
+        (Some(user), None) => {
+            let has_rights = !user.is_restricted || user.has_policy || !user.groups.is_empty();
+            if !has_rights && user.sso.is_none() && keys(caller, &user.name).await?.is_empty() {
+                return Ok(());
+            }
+            "is a user of the cluster that has no access key of that name"
+        }
+    };
+    Err(invalid(format!("{name} {why}; choose another name")))
+}
+
+pub async fn list(caller: &Caller) -> Answer {
+    let users = all(caller).await?;
+    let described: BTreeMap<_, _> =
+        users.iter().map(|(name, user)| (name, to_json(user))).collect();
+
+    caller.encrypted(&json!(described)).await
+}
+
+pub async fn describe(caller: &Caller) -> Answer {
+    plain(&to_json(&get(caller, caller.parameter("accessKey")?).await?))
+}
+
+pub async fn set_status(caller: &Caller) -> Answer {
+    let user = get(caller, caller.parameter("accessKey")?).await?.name;
+    let is_disabled = is_disabled(caller.parameter("status")?)?;
+
+    caller.ask(admin::SetUserStatusRequest { user, is_disabled }).await?;
+    done()
+}
+
+pub async fn remove(caller: &Caller) -> Answer {
+    let user = get(caller, caller.parameter("accessKey")?).await?.name;
+
+    caller.ask(admin::DeleteUserRequest { user }).await?;
+    done()
+}
+
+fn to_json(user: &admin::User) -> Value {
+    let mut policies = attached_policies(user);
+    policies.extend((user.has_policy || !user.is_restricted).then_some(OWN_POLICY));
+    let groups = user.groups.iter().filter(|group| documents::policy_of(group).is_none());
+
+    json!({
+        "status": status_name(user.is_disabled),
+        "policyName": policies.join(","),
+        "memberOf": Vec::from_iter(groups),
+    })
+}
+
+pub fn attached_policies(user: &admin::User) -> Vec<&str> {
+    let mut policies =
+        Vec::from_iter(user.groups.iter().filter_map(|one| documents::policy_of(one)));
+    policies.sort_unstable();
+    policies
+}
+
+pub fn name_of(resource: &str) -> &str {
+    resource.strip_prefix(USERS).unwrap_or(resource)
+}
+
+pub async fn find(caller: &Caller, name: &str) -> Result<Option<admin::User>, Error> {
+    if check_user_name(name).is_err() {
+        return Ok(None);
+    }
+
+    let found = caller.find(admin::GetUserRequest { user: format!("{USERS}{name}") }).await?;
+    Ok(found.and_then(|found| found.user))
+}
+
+pub async fn get(caller: &Caller, name: &str) -> Result<admin::User, Error> {
+    find(caller, name).await?.ok_or_else(|| missing("XMinioAdminNoSuchUser", "user", name))
+}
+
+pub async fn find_key(caller: &Caller, access_key: &str) -> Result<Option<admin::Key>, Error> {
+    let found = caller.find(admin::GetKeyRequest { name: format!("{KEYS}{access_key}") }).await?;
+    Ok(found.and_then(|found| found.key))
+}
+
+/// All users by name, except those of other regions.
+pub async fn all(caller: &Caller) -> Result<BTreeMap<String, admin::User>, Error> {
+    let mut users = BTreeMap::new();
+    let mut page_token = String::new();
+
+    for _ in 0..PAGES_MAX {
+        let page = caller.ask(admin::ListUsersRequest { page_size: PAGE_SIZE, page_token }).await?;
+        users.extend(page.users.into_iter().map(|user| (name_of(&user.name).to_owned(), user)));
+
+        page_token = page.next_page_token;
+        if page_token.is_empty() {
+            users.retain(|name, _| !name.starts_with(USER_PREFIX));
+            return Ok(users);
+        }
+    }
+    Err(invalid("there are too many users; list them with `vaultaire user list`"))
+}
+
+pub async fn keys(caller: &Caller, user: &str) -> Result<Vec<admin::Key>, Error> {
+    let mut keys = Vec::new();
+    let mut page_token = String::new();
+
+    for _ in 0..PAGES_MAX {
+        let user = user.to_owned();
+        let page =
+            caller.ask(admin::ListKeysRequest { page_size: PAGE_SIZE, page_token, user }).await?;
+        keys.extend(page.keys);
+
+        page_token = page.next_page_token;
+        if page_token.is_empty() {
+            return Ok(keys);
+        }
+    }
+    Err(invalid("there are too many access keys; list them with `vaultaire access-key list`"))
+}
+
+pub async fn set_groups(
+    caller: &Caller,
+    user: admin::User,
+    groups: Vec<String>,
+) -> Result<(), Error> {
+    if groups == user.groups {
+        return Ok(());
+    }
+    caller.change(admin::SetUserGroupsRequest { user: user.name, groups }, user.revision).await
+}

@@ -1,0 +1,268 @@
+"""A provisioning script gives the same results at MinIO, and at a server that is started in the same way."""
+
+import contextlib
+import json
+import os
+import subprocess
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+import boto3
+import pytest
+from botocore.config import Config
+from botocore.exceptions import ClientError
+
+import server_logs
+from cluster import free_port, wait_until
+
+ROOT_USER = "storage-root"
+SECRET = "a-secret-for-provisioning"
+OTHER_SECRET = "another-secret-for-provisioning"
+TIMEOUT_S = 120
+ROOT = {"MINIO_ROOT_USER": ROOT_USER, "MINIO_ROOT_PASSWORD": SECRET}
+
+KEYS = ["app", "reader", "member", "narrow-key", "wide-key"]
+
+
+def policy(*statements):
+    return {"Version": "2012-10-17", "Statement": list(statements)}
+
+
+def statement(effect, actions, resource):
+    return {"Effect": effect, "Action": actions, "Resource": [f"arn:aws:s3:::{resource}"]}
+
+
+FILES = {
+    "uploads.json": policy(statement("Allow", ["s3:GetObject", "s3:ListBucket", "s3:PutObject"], "uploads/*")),
+    "read-uploads.json": policy(statement("Allow", ["s3:GetObject"], "uploads/*")),
+    "no-reports.json": policy(statement("Deny", ["s3:*"], "reports/*")),
+}
+
+# The access of all keys is compared after each line.
+SCRIPT = f"""
+admin user add m app {SECRET}
+admin user add m app {SECRET}
+admin user add m reader {SECRET}
+admin user add m member {SECRET}
+admin user add m short x
+admin policy create m uploads uploads.json
+admin policy attach m uploads --user app
+admin policy attach m uploads --user app
+admin policy attach m absent --user app
+admin policy attach m uploads --user absent
+admin policy attach m readonly writeonly --user reader
+admin policy detach m writeonly --user reader
+admin group add m team member
+admin group add m team absent
+admin policy attach m readwrite --group team
+admin policy create m limits no-reports.json
+admin policy attach m limits --group team
+admin policy create m limits read-uploads.json
+admin policy remove m limits
+admin user svcacct add m app --access-key wide-key --secret-key {SECRET}
+admin accesskey create m {ROOT_USER} --access-key narrow-key --secret-key {SECRET} --policy read-uploads.json
+admin user svcacct disable m wide-key
+admin user svcacct enable m wide-key
+admin user svcacct edit m wide-key --secret-key {OTHER_SECRET}
+admin user svcacct edit m wide-key --secret-key {SECRET}
+admin policy create m uploads read-uploads.json
+anonymous set download m/reports
+anonymous set none m/reports
+admin group disable m team
+admin group enable m team
+admin group remove m team
+admin group remove m team member
+admin group remove m team
+admin policy remove m limits
+admin user disable m reader
+admin user add m reader {OTHER_SECRET}
+admin user add m reader {SECRET}
+admin user svcacct rm m narrow-key
+admin user svcacct rm m narrow-key
+admin user remove m app
+admin user remove m app
+"""
+
+# Each query, and the fields of its JSON that must agree.
+QUERIES = {
+    "admin user info m app": ["userStatus", "policyName"],
+    "admin user info m member": ["userStatus", "memberOf"],
+    "admin group info m team": ["groupStatus", "members", "groupPolicy"],
+    "admin group list m": ["groups"],
+    "admin policy list m": ["policy"],
+    "admin user svcacct list m app": ["accessKey"],
+    "admin user svcacct info m wide-key": ["parentUser", "accountStatus", "impliedPolicy"],
+    "admin info m": ["status"],
+}
+
+
+class Store:
+    def __init__(self, mc, folder, address):
+        self.program = mc
+        self.folder = folder
+        self.address = address
+
+    def mc(self, line, key=ROOT_USER):
+        variables = {"HOME": str(self.folder), "MC_UPDATE": "off", "MC_HOST_m": f"http://{key}:{SECRET}@{self.address}"}
+        command = [self.program, "--json", *line.split()]
+        options = {"cwd": self.folder, "env": variables, "timeout": TIMEOUT_S}
+        return subprocess.run(command, capture_output=True, text=True, **options)
+
+    def run(self, line):
+        ended = self.mc(line)
+        assert ended.returncode == 0, ended.stdout + ended.stderr
+        return [json.loads(row) for row in ended.stdout.splitlines()]
+
+    def s3(self, key):
+        # MinIO closes the connection after it has refused an upload.
+        config = Config(signature_version="s3v4", proxies={}, retries={"total_max_attempts": 3})
+        credentials = {"aws_access_key_id": key, "aws_secret_access_key": SECRET}
+        return boto3.client("s3", "us-east-1", endpoint_url=f"http://{self.address}", config=config, **credentials)
+
+    def fetch(self, path, method="GET", headers=None):
+        request = urllib.request.Request(f"http://{self.address}/{path}", headers=headers or {}, method=method)
+        try:
+            return urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=TIMEOUT_S)
+        except urllib.error.HTTPError as error:
+            return error
+
+    def is_ready(self):
+        with contextlib.suppress(OSError):
+            return self.fetch("minio/health/cluster").status == 200
+
+    def access(self, clients):
+        """The requests that succeed."""
+        allowed = set()
+        for bucket in ("uploads", "reports"):
+            if self.fetch(f"{bucket}/file").status == 200:
+                allowed.add(f"anonymous get_object {bucket}")
+
+            requests = {"get_object": {"Key": "file"}, "put_object": {"Key": "new"}, "list_objects_v2": {}}
+            for key, client in clients.items():
+                for operation, arguments in requests.items():
+                    with contextlib.suppress(ClientError):
+                        getattr(client, operation)(Bucket=bucket, **arguments)
+                        allowed.add(f"{key} {operation} {bucket}")
+        return allowed
+
+
+@pytest.fixture
+def start(job, tmp_path):
+    """Starts MinIO or Vaultaire with the same arguments and variables."""
+    mc = Path(job.tool("vault")) / "bin/mc"
+
+    def start(name):
+        program = job.server if name == "vaultaire" else Path(job.tool("minio")) / "bin/minio"
+        folder = tmp_path / name
+        folder.mkdir()
+        for file, document in FILES.items():
+            (folder / file).write_text(json.dumps(document))
+
+        store = Store(mc, folder, f"127.0.0.1:{free_port()}")
+        addresses = ["--address", store.address, "--console-address", f"127.0.0.1:{free_port()}"]
+        quiet = {"MINIO_UPDATE": "off", "MINIO_CALLHOME_ENABLE": "off", "VAULTAIRE_ADMIN_ADDR": "127.0.0.1:0"}
+        log = stack.enter_context((folder / "log").open("w"))
+        server_logs.watch(log.name)
+
+        command = [program, "server", folder / "data", *addresses]
+        variables = {"HOME": str(folder), **ROOT, **quiet}
+        process = stack.enter_context(subprocess.Popen(command, env=variables, stdout=log, stderr=log))
+        stack.callback(process.kill)
+        wait_until(store.is_ready, name)
+
+        for bucket in ("uploads", "reports"):
+            store.run(f"mb m/{bucket}")
+            store.s3(ROOT_USER).put_object(Bucket=bucket, Key="file", Body=b"x")
+        return store
+
+    with server_logs.checked(str(tmp_path)), contextlib.ExitStack() as stack:
+        yield start
+
+
+def fields(ended, names):
+    rows = [json.loads(row) for row in ended.stdout.splitlines()] if ended.returncode == 0 else []
+    return ended.returncode, sorted(json.dumps([row.get(name) for name in names]) for row in rows)
+
+
+def test_a_script_has_the_same_effects_as_at_minio(start):
+    stores = start("minio"), start("vaultaire")
+    clients = [{key: store.s3(key) for key in KEYS} for store in stores]
+
+    granted = set()
+    for line in SCRIPT.strip().splitlines():
+        expected, found = (store.mc(line) for store in stores)
+        assert found.returncode == expected.returncode, f"{line}: {found.stdout} instead of {expected.stdout}"
+
+        expected, found = (store.access(keys) for store, keys in zip(stores, clients, strict=True))
+        assert found == expected, line
+        granted |= {request.split()[0] for request in found}
+
+        if line.startswith(("admin group disable", "admin user remove")):
+            for query, names in QUERIES.items():
+                expected, found = (fields(store.mc(query), names) for store in stores)
+                assert found == expected, f"{query}, after {line}"
+    assert granted == {"anonymous", *KEYS}
+
+
+def test_defaults_and_documents_are_those_of_minio(start):
+    store = start("vaultaire")
+    store.run("admin policy create m uploads uploads.json")
+    (described,) = store.run("admin policy info m uploads")
+    assert described["policyInfo"]["Policy"] == FILES["uploads.json"]
+
+    store.run(f"admin user add m app {SECRET}")
+    store.run("admin policy attach m readwrite --user app")
+    assert {row["accessKey"] for row in store.run("admin user list m")} == {ROOT_USER, "app"}
+    with pytest.raises(ClientError, match="BucketAlreadyOwnedByYou"):
+        store.s3("app").create_bucket(Bucket="uploads")
+
+    preflight = {"Origin": "http://localhost:3000", "Access-Control-Request-Method": "PUT"}
+    assert store.fetch("uploads/file", "OPTIONS", preflight).headers["Access-Control-Allow-Origin"]
+
+
+def test_admin_calls_need_an_operator_and_are_audited(start, job):
+    store = start("vaultaire")
+    store.run(f"admin user add m app {SECRET}")
+    store.run("admin policy attach m readwrite --user app")
+
+    for line in ("admin user list m", f"admin user add m guest {SECRET}", "admin policy attach m consoleAdmin -u app"):
+        assert "Access Denied" in store.mc(line, key="app").stdout
+    assert store.fetch("minio/admin/v3/list-users").status == 403
+    assert "is the access key of this request" in store.mc(f"admin user add m {ROOT_USER} {OTHER_SECRET}").stdout
+    assert "does not support" in store.mc("admin config get m api").stdout
+
+    store.run("admin policy attach m consoleAdmin --user app")
+    assert store.mc(f"admin user add m guest {SECRET}", key="app").returncode == 0
+
+    audit = job.run(job.server, "audit", "--json", "--data-dir", store.folder / "data").output
+    assert "mc admin" in audit and "guest" in audit and SECRET not in audit
+
+
+def test_a_bucket_named_minio_keeps_all_its_keys(start):
+    store = start("vaultaire")
+    s3 = store.s3(ROOT_USER)
+    s3.create_bucket(Bucket="minio")
+    s3.put_object(Bucket="minio", Key="admin/v3/info", Body=b"an object")
+
+    assert s3.get_object(Bucket="minio", Key="admin/v3/info")["Body"].read() == b"an object"
+    assert store.run("admin info m")[0]["status"] == "success"
+
+
+@pytest.mark.parametrize(
+    ("entry", "variables", "message"),
+    [
+        (".minio.sys", ROOT, "vaultaire migrate"),
+        (None, {}, "set MINIO_ROOT_USER"),
+        (None, dict.fromkeys(ROOT, "minioadmin"), "MINIO_ROOT_PASSWORD"),
+    ],
+)
+def test_a_refused_start_leaves_the_volume_untouched(job, tmp_path, entry, variables, message):
+    if entry:
+        (tmp_path / entry).mkdir()
+
+    command = [job.server, "server", tmp_path, "--address", "127.0.0.1:0"]
+    ended = subprocess.run(command, env=variables, capture_output=True, text=True, timeout=TIMEOUT_S)
+
+    assert ended.returncode != 0 and message in ended.stderr, ended.stderr
+    assert os.listdir(tmp_path) == ([entry] if entry else [])
