@@ -1,6 +1,7 @@
 //! Admin calls that find and list users. `lifecycle` creates, disables and deletes users, `keys` manages their
 //! access keys, and `rules` their policies and groups. `export` writes all of that to an encrypted file, which
 //! `import` applies to another cluster by a `plan`. `migration` imports the identities of another kind of server.
+//! Both commit their changes as `steps`.
 
 pub mod lifecycle;
 pub mod keys;
@@ -10,6 +11,7 @@ pub mod revisions;
 mod site_credentials;
 pub mod directory;
 pub mod export;
+pub mod steps;
 pub mod plan;
 pub mod import;
 pub mod migration;

@@ -25,7 +25,6 @@ use vaultaire_proto::policy::Policy;
 use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::CorsRule;
 use vaultaire_proto::row::identity::KeyLimits;
-use vaultaire_proto::row::quota::Quota;
 use vaultaire_runtime::admin::import_users_response::{Difference, Outcome};
 use vaultaire_runtime::config::settings::is_well_known;
 
@@ -34,6 +33,7 @@ use crate::users::export::{
     Account, BucketPermissions, Identities, Limits, Times, UserPermissions, is_local,
 };
 use crate::users::lifecycle::names_user;
+use crate::users::steps::Step;
 
 /// How many conflicts a refusal names.
 const CONFLICTS_NAMED_MAX: usize = 10;
@@ -46,26 +46,6 @@ pub struct Plan {
     /// that none works before all restrictions of its user are in effect.
     pub steps: Vec<(String, Step)>,
     pub differences: Vec<Difference>,
-}
-
-/// One change, of the group, user or bucket with this name. `at_ms` is its time in the other cluster.
-#[derive(Debug)]
-pub enum Step {
-    Group { name: String, policy: String, at_ms: u64 },
-    DeleteGroup { name: String, at_ms: u64 },
-    User { name: String, identities: UserPermissions, at_ms: u64 },
-    UserStatus { name: String, is_disabled: bool, at_ms: u64 },
-    RestrictUser { name: String },
-    DeleteUser { name: String, at_ms: u64 },
-    UserPolicy { name: String, policy: String, at_ms: u64 },
-    UserGroups { name: String, groups: Vec<String>, at_ms: u64 },
-    UserQuota { name: String, quota: Quota },
-    BucketPolicy { name: String, policy: String, at_ms: u64 },
-    BucketCors { name: String, rules: Vec<CorsRule> },
-    BucketQuota { name: String, quota: Quota },
-    Key { name: String, credentials: Credentials, row: Box<AccessKey>, at_ms: u64 },
-    KeyStatus { access_key: String, is_inactive: bool, at_ms: u64 },
-    DeleteKey { access_key: String },
 }
 
 impl Plan {

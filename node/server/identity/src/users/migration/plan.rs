@@ -7,44 +7,39 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
+use vaultaire_proto::TimeMs;
 use vaultaire_proto::policy::Policy;
-use vaultaire_proto::row::identity::Entity;
+use vaultaire_proto::row::AccessKey;
+use vaultaire_proto::row::identity::KeyLimits;
 use vaultaire_runtime::admin::{MigrateIdentitiesRequest, MigratedKey, MigratedUser, UserGroup};
 
 use super::marks::{self, Source};
 use crate::users::export::{Identities, KeyPermissions, Times, UserPermissions};
 use crate::users::lifecycle::names_user;
+use crate::users::steps::Step;
 
 const OVERWRITE: &str = "--overwrite-identities";
 
+/// The source records no times of changes.
+const NO_TIME: u64 = 0;
+
 #[derive(Default)]
 pub struct Plan {
-    pub steps: Vec<Step>,
+    pub steps: Vec<(String, Step)>,
+    /// The descriptions of the steps that change permissions.
+    pub changes: Vec<String>,
     pub notes: Vec<String>,
     /// If there are any, no step may be carried out.
     pub blockers: Vec<String>,
 }
 
-/// One command. Keys have their secrets, so there is no `Debug`.
-#[derive(Clone)]
-pub enum Step {
-    RecordExport { name: String, policy: String },
-    CreateGroup { name: String, policy: String },
-    GroupPolicy { name: String, policy: String },
-    CreateUser { name: String, policy: String, groups: Vec<String> },
-    Suspend { name: String, policy: String },
-    UserPolicy { name: String, policy: String },
-    UserGroups { name: String, groups: Vec<String> },
-    UserStatus { name: String, is_disabled: bool },
-    CreateKey(MigratedKey),
-    ReplaceKey(MigratedKey),
-    KeyStatus { access_key: String, is_inactive: bool },
-}
-
 /// The steps of a plan are carried out in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
+    /// Only the time of the export changes.
     Record,
+    Prepare,
     Revoke,
     Change,
     Resume,
@@ -54,7 +49,7 @@ enum Phase {
 struct Planner<'a> {
     request: &'a MigrateIdentitiesRequest,
     here: &'a Identities,
-    steps: Vec<(Phase, Step)>,
+    steps: Vec<(Phase, String, Step)>,
     notes: Vec<String>,
     blockers: Vec<String>,
     /// The groups whose policy the plan replaces.
@@ -90,55 +85,12 @@ impl Plan {
         request.keys.iter().for_each(|key| planner.key(key));
         request.users.iter().for_each(|user| planner.user(user));
 
-        planner.steps.sort_by_key(|(phase, _)| *phase);
-        let steps = planner.steps.into_iter().map(|(_, step)| step).collect();
-        Self { steps, notes: planner.notes, blockers: planner.blockers }
-    }
-}
+        planner.steps.sort_by_key(|(phase, ..)| *phase);
+        let changes = planner.steps.iter().filter(|(phase, ..)| *phase != Phase::Record);
+        let changes = changes.map(|(_, description, _)| description.clone()).collect();
 
-impl Step {
-    pub fn entity(&self) -> Entity {
-        match self {
-            Self::RecordExport { name, .. }
-            | Self::CreateGroup { name, .. }
-            | Self::GroupPolicy { name, .. } => Entity::Group(name.clone()),
-            Self::CreateUser { name, .. }
-            | Self::Suspend { name, .. }
-            | Self::UserPolicy { name, .. }
-            | Self::UserGroups { name, .. }
-            | Self::UserStatus { name, .. } => Entity::User(name.clone()),
-            Self::CreateKey(key) | Self::ReplaceKey(key) => Entity::Key(key.access_key.clone()),
-            Self::KeyStatus { access_key, .. } => Entity::Key(access_key.clone()),
-        }
-    }
-
-    pub fn creates(&self) -> bool {
-        matches!(self, Self::CreateGroup { .. } | Self::CreateUser { .. } | Self::CreateKey(_))
-    }
-
-    /// None: the step changes no permission.
-    pub fn description(&self) -> Option<String> {
-        Some(match self {
-            Self::RecordExport { .. } => return None,
-            Self::CreateGroup { name, .. } => format!("create group {name}"),
-            Self::GroupPolicy { name, .. } => format!("set the policy of group {name}"),
-            Self::CreateUser { name, .. } => format!("create user {name}"),
-            Self::Suspend { name, .. } => {
-                format!("deny the requests of user {name} while its permissions change")
-            }
-            Self::UserPolicy { name, .. } => format!("set the policy of user {name}"),
-            Self::UserGroups { name, .. } => format!("set the groups of user {name}"),
-            Self::UserStatus { name, is_disabled: true } => format!("disable user {name}"),
-            Self::UserStatus { name, is_disabled: false } => format!("enable user {name}"),
-            Self::CreateKey(key) => format!("create access key {}", key.access_key),
-            Self::ReplaceKey(key) => format!("update access key {}", key.access_key),
-            Self::KeyStatus { access_key, is_inactive: true } => {
-                format!("deactivate access key {access_key}")
-            }
-            Self::KeyStatus { access_key, is_inactive: false } => {
-                format!("activate access key {access_key}")
-            }
-        })
+        let steps = planner.steps.into_iter().map(|(_, description, step)| (description, step));
+        Self { steps: steps.collect(), changes, notes: planner.notes, blockers: planner.blockers }
     }
 }
 
@@ -155,7 +107,7 @@ impl Planner<'_> {
             return;
         }
         let Some(current) = here.groups.get(&name) else {
-            self.steps.push((Phase::Record, Step::CreateGroup { name, policy: source.policy() }));
+            self.set_group(Phase::Prepare, name, source.policy());
             return;
         };
 
@@ -182,7 +134,7 @@ impl Planner<'_> {
 
         let policy = source.policy();
         if policy != *current {
-            self.steps.push((Phase::Record, Step::RecordExport { name, policy }));
+            self.set_group(Phase::Record, name, policy);
         }
     }
 
@@ -192,8 +144,7 @@ impl Planner<'_> {
         let users: BTreeSet<&String> = request.users.iter().map(|user| &user.name).collect();
         for (name, user) in &here.users {
             if !user.is_disabled && !users.contains(name) && self.is_migrated_user(name) {
-                let step = Step::UserStatus { name: name.clone(), is_disabled: true };
-                self.steps.push((Phase::Revoke, step));
+                self.disable_user(Phase::Revoke, name);
             }
         }
 
@@ -209,8 +160,7 @@ impl Planner<'_> {
                     "access key {id} was imported as a service account of the root user; pass --root-user, or deactivate the key"
                 ));
             } else {
-                let step = Step::KeyStatus { access_key: id.clone(), is_inactive: true };
-                self.steps.push((Phase::Revoke, step));
+                self.deactivate_key(id);
             }
         }
     }
@@ -228,10 +178,7 @@ impl Planner<'_> {
 
             match current {
                 Some(current) if current.access_key == *id => {}
-                Some(_) => {
-                    let step = Step::KeyStatus { access_key: id.clone(), is_inactive: true };
-                    self.steps.push((Phase::Revoke, step));
-                }
+                Some(_) => self.deactivate_key(id),
                 None => self.blockers.push(format!(
                     "access key {id} was imported as the root key, which may have changed; pass --import-root-key, or deactivate the key"
                 )),
@@ -251,7 +198,7 @@ impl Planner<'_> {
                 self.keep(&subject, "deleted");
                 self.deleted_groups.insert(name);
             } else {
-                self.steps.push((Phase::Change, Step::CreateGroup { name, policy }));
+                self.set_group(Phase::Change, name, policy);
             }
             return;
         };
@@ -263,7 +210,7 @@ impl Planner<'_> {
             self.collision(&subject);
         } else if request.overwrite || marks::is_intact(&request.owner, current, &[]) {
             self.changed_groups.insert(name.clone());
-            self.steps.push((Phase::Change, Step::GroupPolicy { name, policy }));
+            self.set_group(Phase::Change, name, policy);
         } else if marks::have_same_mark(current, &policy) {
             self.keep(&subject, "changed");
         } else {
@@ -284,7 +231,10 @@ impl Planner<'_> {
             if has_no_user || self.stays_deleted(&here.history.keys, &wanted.access_key) {
                 self.keep(&subject, "deleted");
             } else {
-                self.steps.push((Phase::Grant, Step::CreateKey(wanted.clone())));
+                let (credentials, row) = self.key_of(wanted);
+                let step =
+                    Step::Key { name: wanted.user.clone(), credentials, row, at_ms: NO_TIME };
+                self.steps.push((Phase::Grant, format!("create {subject}"), step));
             }
             return;
         };
@@ -306,14 +256,18 @@ impl Planner<'_> {
             && current.expires_ms.unwrap_or_default() == wanted.expires_ms;
         if !is_same {
             self.users_of_replaced_keys.extend([current.user.clone(), wanted.user.clone()]);
-            self.steps.push((Phase::Resume, Step::ReplaceKey(wanted.clone())));
+            let (credentials, row) = self.key_of(wanted);
+            let step = Step::ReplaceKey { name: wanted.user.clone(), credentials, row };
+            self.steps.push((Phase::Resume, format!("update {subject}"), step));
         }
 
-        let access_key = wanted.access_key.clone();
-        let status = Step::KeyStatus { access_key, is_inactive: wanted.is_inactive };
         match (current.is_inactive, wanted.is_inactive) {
-            (false, true) => self.steps.push((Phase::Revoke, status)),
-            (true, false) if self.request.overwrite => self.steps.push((Phase::Grant, status)),
+            (false, true) => self.deactivate_key(&wanted.access_key),
+            (true, false) if self.request.overwrite => {
+                let access_key = wanted.access_key.clone();
+                let step = Step::KeyStatus { access_key, is_inactive: false, at_ms: NO_TIME };
+                self.steps.push((Phase::Grant, format!("activate {subject}"), step));
+            }
             (true, false) => self.keep(subject, "deactivated"),
             (false, false) | (true, true) => {}
         }
@@ -348,11 +302,13 @@ impl Planner<'_> {
         }
         self.update_user(&wanted.name, current, policy, groups);
 
-        let status =
-            Step::UserStatus { name: wanted.name.clone(), is_disabled: wanted.is_disabled };
         match (current.is_disabled, wanted.is_disabled) {
-            (false, true) => self.steps.push((Phase::Revoke, status)),
-            (true, false) if request.overwrite => self.steps.push((Phase::Grant, status)),
+            (false, true) => self.disable_user(Phase::Revoke, &wanted.name),
+            (true, false) if request.overwrite => {
+                let name = wanted.name.clone();
+                let step = Step::UserStatus { name, is_disabled: false, at_ms: NO_TIME };
+                self.steps.push((Phase::Grant, format!("enable {subject}"), step));
+            }
             (true, false) => self.keep(&subject, "disabled"),
             (false, false) | (true, true) => {}
         }
@@ -380,10 +336,10 @@ impl Planner<'_> {
         }
         self.require_groups(&groups);
 
-        self.steps.push((Phase::Change, Step::CreateUser { name: name.clone(), policy, groups }));
+        let step = Step::UserWithRules { name: name.clone(), policy, groups };
+        self.steps.push((Phase::Change, format!("create {subject}"), step));
         if wanted.is_disabled {
-            let step = Step::UserStatus { name: name.clone(), is_disabled: true };
-            self.steps.push((Phase::Change, step));
+            self.disable_user(Phase::Change, name);
         }
     }
 
@@ -420,20 +376,56 @@ impl Planner<'_> {
         let changes_groups = migrated != groups;
         let must_suspend = changes_groups || indirect_changes + usize::from(changes_policy) > 1;
         if must_suspend && current.policy != suspension {
-            let step = Step::Suspend { name: name.to_owned(), policy: suspension };
-            self.steps.push((Phase::Revoke, step));
+            let description =
+                format!("deny the requests of {subject} while its permissions change");
+            let step =
+                Step::UserPolicy { name: name.to_owned(), policy: suspension, at_ms: NO_TIME };
+            self.steps.push((Phase::Revoke, description, step));
         }
 
         if changes_groups {
             self.require_groups(&groups);
             let groups = sorted(groups.iter().chain(&others));
-            self.steps.push((Phase::Change, Step::UserGroups { name: name.to_owned(), groups }));
+            let step = Step::UserGroups { name: name.to_owned(), groups, at_ms: NO_TIME };
+            self.steps.push((Phase::Change, format!("set the groups of {subject}"), step));
         }
 
         // Keys are planned before users, so this follows the replacement of the user's keys.
         if must_suspend || changes_policy {
-            self.steps.push((Phase::Resume, Step::UserPolicy { name: name.to_owned(), policy }));
+            let step = Step::UserPolicy { name: name.to_owned(), policy, at_ms: NO_TIME };
+            self.steps.push((Phase::Resume, format!("set the policy of {subject}"), step));
         }
+    }
+
+    fn set_group(&mut self, phase: Phase, name: String, policy: String) {
+        let verb =
+            if self.here.groups.contains_key(&name) { "set the policy of" } else { "create" };
+        let description = format!("{verb} group {name}");
+        self.steps.push((phase, description, Step::Group { name, policy, at_ms: NO_TIME }));
+    }
+
+    fn disable_user(&mut self, phase: Phase, name: &str) {
+        let step = Step::UserStatus { name: name.to_owned(), is_disabled: true, at_ms: NO_TIME };
+        self.steps.push((phase, format!("disable user {name}"), step));
+    }
+
+    fn deactivate_key(&mut self, id: &str) {
+        let step = Step::KeyStatus { access_key: id.to_owned(), is_inactive: true, at_ms: NO_TIME };
+        self.steps.push((Phase::Revoke, format!("deactivate access key {id}"), step));
+    }
+
+    fn key_of(&self, key: &MigratedKey) -> (Credentials, Box<AccessKey>) {
+        let owner = &self.request.owner;
+        let expires = (key.expires_ms > 0).then_some(TimeMs(key.expires_ms));
+        let row = AccessKey {
+            limits: KeyLimits { expires, policy: key.policy.clone() },
+            description: if key.is_root { marks::of_root_key(owner) } else { marks::of_key(owner) },
+            is_inactive: key.is_inactive,
+            ..AccessKey::default()
+        };
+
+        let secret_key = Secret::new(key.secret_key.as_str());
+        (Credentials { access_key: key.access_key.clone(), secret_key }, Box::new(row))
     }
 
     /// Without one of its groups, a user could escape a Deny.

@@ -220,6 +220,11 @@ pub fn after_steps(before: &Identities, steps: &[(String, Step)]) -> Identities 
                 };
                 after.users.insert(name.clone(), user);
             }
+            Step::UserWithRules { name, policy, groups } => {
+                let user = restricted(&mut after, name);
+                user.policy.clone_from(policy);
+                user.groups.clone_from(groups);
+            }
             Step::DeleteUser { name, .. } => {
                 after.users.remove(name);
             }
@@ -242,6 +247,7 @@ pub fn after_steps(before: &Identities, steps: &[(String, Step)]) -> Identities 
             | Step::BucketCors { .. }
             | Step::BucketQuota { .. }
             | Step::Key { .. }
+            | Step::ReplaceKey { .. }
             | Step::KeyStatus { .. }
             | Step::DeleteKey { .. } => {}
         }

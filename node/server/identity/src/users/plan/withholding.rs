@@ -204,7 +204,9 @@ impl<'a> Check<'a> {
             Step::Group { name, at_ms, .. } => self.reduce_group(name, *at_ms),
             Step::BucketPolicy { name, at_ms, .. } => self.reduce_bucket_policy(name, *at_ms),
             Step::DeleteGroup { name, .. } => self.withhold_from(|user| self.stays_in(user, name)),
-            Step::Key { name, .. } => self.withhold_from_user(name),
+            Step::Key { name, .. }
+            | Step::ReplaceKey { name, .. }
+            | Step::UserWithRules { name, .. } => self.withhold_from_user(name),
             Step::UserStatus { name, is_disabled: false, .. } => {
                 here.users.get(name).filter(|user| user.is_disabled)?;
                 self.withhold_from_user(name)

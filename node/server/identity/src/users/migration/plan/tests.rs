@@ -73,40 +73,37 @@ fn empty() -> Identities {
     Identities { taken_at_ms: 100, ..Identities::default() }
 }
 
-fn carry_out(here: &mut Identities, step: Step) {
+fn carry_out(here: &mut Identities, (_, step): (String, Step)) {
     match step {
-        Step::RecordExport { name, policy }
-        | Step::CreateGroup { name, policy }
-        | Step::GroupPolicy { name, policy } => {
+        Step::Group { name, policy, .. } => {
             here.groups.insert(name, policy);
         }
-        Step::CreateUser { name, policy, groups } => {
+        Step::UserWithRules { name, policy, groups } => {
             assert!(groups.iter().all(|group| here.groups.contains_key(group)));
             here.users
                 .insert(name, UserPermissions { policy, groups, ..UserPermissions::default() });
         }
-        Step::Suspend { name, policy } | Step::UserPolicy { name, policy } => {
-            here.users.get_mut(&name).unwrap().policy = policy;
-        }
-        Step::UserGroups { name, groups } => here.users.get_mut(&name).unwrap().groups = groups,
-        Step::UserStatus { name, is_disabled } => {
+        Step::UserPolicy { name, policy, .. } => here.users.get_mut(&name).unwrap().policy = policy,
+        Step::UserGroups { name, groups, .. } => here.users.get_mut(&name).unwrap().groups = groups,
+        Step::UserStatus { name, is_disabled, .. } => {
             here.users.get_mut(&name).unwrap().is_disabled = is_disabled;
         }
-        Step::CreateKey(key) | Step::ReplaceKey(key) => {
-            let former = here.keys.get(&key.access_key);
+        Step::Key { name, credentials, row, .. } | Step::ReplaceKey { name, credentials, row } => {
+            let former = here.keys.get(&credentials.access_key);
             let identities = KeyPermissions {
-                is_inactive: former.map_or(key.is_inactive, |former| former.is_inactive),
-                user: key.user,
-                secret_key: key.secret_key,
-                policy: key.policy,
-                description: marks::of_key(OWNER),
+                is_inactive: former.map_or(row.is_inactive, |former| former.is_inactive),
+                user: name,
+                secret_key: credentials.secret_key.expose().to_owned(),
+                policy: row.limits.policy,
+                description: row.description,
                 ..KeyPermissions::default()
             };
-            here.keys.insert(key.access_key, identities);
+            here.keys.insert(credentials.access_key, identities);
         }
-        Step::KeyStatus { access_key, is_inactive } => {
+        Step::KeyStatus { access_key, is_inactive, .. } => {
             here.keys.get_mut(&access_key).unwrap().is_inactive = is_inactive;
         }
+        other => panic!("a migration deletes nothing and changes no bucket: {other:?}"),
     }
 }
 
