@@ -392,7 +392,7 @@ pub async fn whole(body: AnswerBody) -> Result<Bytes, SourceError> {
     whole_within(body, DOCUMENT_BYTES_MAX).await
 }
 
-async fn whole_within(mut body: AnswerBody, bytes_max: usize) -> Result<Bytes, SourceError> {
+pub async fn whole_within(mut body: AnswerBody, bytes_max: usize) -> Result<Bytes, SourceError> {
     let mut document = BytesMut::new();
     while let Some(chunk) = body.try_next().await? {
         document.extend_from_slice(&chunk);

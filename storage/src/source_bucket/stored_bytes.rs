@@ -1,10 +1,10 @@
 //! Makes reads return an object's bytes as they are stored.
 //!
-//! Google decompresses an object with `Content-Encoding: gzip` unless the request accepts gzip. Its
-//! size and ETag then no longer match the bytes. Other stores must not get `Accept-Encoding`: they,
-//! or a proxy, could compress an object that is stored uncompressed.
+//! Google and Cloudflare R2 decompress an object with `Content-Encoding: gzip` unless the request accepts gzip. Its
+//! size and ETag then no longer match the bytes. Only Google always gets `Accept-Encoding`: another store, or a proxy,
+//! could compress an object that is stored uncompressed. Elsewhere, a read is repeated if its response was transformed.
 
-use http::header::ACCEPT_ENCODING;
+use http::header::{ACCEPT_ENCODING, ETAG};
 use http::{HeaderValue, Response};
 
 use super::refusal::SourceError;
@@ -19,8 +19,8 @@ impl SourceClient {
         effort: Effort,
     ) -> Result<Response<AnswerBody>, SourceError> {
         let reads_object = reads_object(&request);
-        let may_repeat = reads_object && self.profile.identified().is_none();
-        let repeat = may_repeat.then(|| SourceRequest {
+        let accepts_gzip = reads_object && self.decompresses();
+        let repeat = (reads_object && !accepts_gzip).then(|| SourceRequest {
             method: request.method.clone(),
             key: request.key,
             query: request.query.clone(),
@@ -28,16 +28,18 @@ impl SourceClient {
             ..SourceRequest::default()
         });
 
-        let accepts_gzip = reads_object && self.decompresses();
         let answer =
             self.exchange(if accepts_gzip { with_gzip(request) } else { request }, effort).await?;
         self.profile.observe(answer.status(), answer.headers());
 
-        match repeat.filter(|_| self.decompresses()) {
-            // Boxed, so that other requests do not carry its size.
-            Some(repeat) => Box::pin(self.exchange(with_gzip(repeat), effort)).await,
-            None => Ok(answer),
-        }
+        let Some(repeat) = repeat.filter(|_| self.decompresses() || is_transformed(&answer)) else {
+            return Ok(answer);
+        };
+
+        // Boxed, so that other requests do not carry its size.
+        let repeated = Box::pin(self.exchange(with_gzip(repeat), effort)).await?;
+        // A store that gives every response a weak ETag may have compressed this one.
+        Ok(if is_transformed(&repeated) && !self.decompresses() { answer } else { repeated })
     }
 
     fn decompresses(&self) -> bool {
@@ -53,6 +55,12 @@ fn reads_object(request: &SourceRequest<'_>) -> bool {
     request.method.is_safe()
         && !request.key.is_empty()
         && request.query.iter().all(|(name, _)| is_about_bytes(name))
+}
+
+/// A server that changes the bytes weakens their ETag.
+fn is_transformed(answer: &Response<AnswerBody>) -> bool {
+    let etag = answer.headers().get(ETAG);
+    answer.status().is_success() && etag.is_some_and(|etag| etag.as_bytes().starts_with(b"W/"))
 }
 
 fn with_gzip(mut request: SourceRequest<'_>) -> SourceRequest<'_> {

@@ -95,6 +95,17 @@ def stored_bytes(case):
             body = gzip.decompress(body)
         return status, headers, body
 
+    def r2(request):
+        status, headers, body = gateway.forward(request)
+        if body == packed and "gzip" not in request.headers.get("accept-encoding", ""):
+            del headers["content-encoding"]
+            headers["etag"] = "W/" + headers["etag"]
+            body = gzip.decompress(body)
+        return status, headers, body
+
+    gateway.answer = r2
+    equal(read(), packed, "the bytes from a store that marks a decompressed object by a weak ETag")
+
     gateway.answer = google
     here.stop()
     here.start()
