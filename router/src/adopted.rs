@@ -29,8 +29,10 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{HeaderMap, Method, StatusCode};
+use vaultaire_proto::level::MINIO_EVENTS_LEVEL;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::Acl;
+use vaultaire_proto::row::Bucket;
 use vaultaire_storage::source_bucket::refusal::LOOP;
 use vaultaire_storage::source_bucket::{SourceRequest, VIA};
 
@@ -94,7 +96,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         Way::Write => Box::pin(write(ctx, call)).await,
         Way::Refused(_)
             if call.operation == S3Operation::PutBucketNotificationConfiguration
-                && !row.rules.is_forwarded() =>
+                && takes_notification_rules(ctx, row).await? =>
         {
             ops::serve(ctx, call).await
         }
@@ -103,6 +105,16 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
             Err(why.error())
         }
     }
+}
+
+/// Before the cutover, the source bucket sends the events. Rules are then accepted only if a migration is under way.
+async fn takes_notification_rules(ctx: &Context, bucket: &Bucket) -> Result<bool, Error> {
+    if !bucket.rules.is_forwarded() {
+        return Ok(true);
+    }
+
+    let extras = access::rules::extras(ctx, bucket.id).await?;
+    Ok(extras.import.is_some() && ctx.catalog.supports(MINIO_EVENTS_LEVEL))
 }
 
 /// `row` is the object's row, if the cluster owns the bucket.
@@ -163,7 +175,7 @@ async fn may_have_locks(call: &Call, source_bucket: &SourceConnection, reply: &R
 
 async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let bucket = permissions::to_write(ctx, &mut call).await?;
-    if call.operation == S3Operation::PutObject {
+    if call.operation.puts_object() {
         extraction::check(ctx, &call, &bucket).await?;
     }
     let source_bucket = ctx.source_connection(&bucket).await?;
@@ -188,7 +200,7 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
         S3Operation::DeleteObjects => {
             return deletions::handle(ctx, call, &bucket, &source_bucket).await;
         }
-        S3Operation::PutObject | S3Operation::UploadPart => {
+        S3Operation::PutObject | S3Operation::PostObject | S3Operation::UploadPart => {
             upload::send(ctx, &mut call, &bucket, &source_bucket, &mut permit).await
         }
         S3Operation::DeleteObject
@@ -224,7 +236,7 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
 fn needs_permit_now(source_bucket: &SourceConnection, call: &Call) -> Result<bool, Error> {
     Ok(match call.operation {
         // MinIO locks the key during a conditional PUT, which must then not wait for a permit.
-        S3Operation::PutObject => {
+        S3Operation::PutObject | S3Operation::PostObject => {
             !upload::is_long(call)? || conditions::may_ignore(source_bucket, call)
         }
         S3Operation::DeleteObject

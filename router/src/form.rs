@@ -1,6 +1,7 @@
 //! Parses `multipart/form-data` as browsers send it: small fields first, within a bound, then one
 //! file as a stream. The modules below check signature and policy.
 
+pub mod measured;
 pub mod policy;
 pub mod signature;
 #[cfg(test)]
@@ -9,7 +10,7 @@ mod tests;
 use bytes::{Buf, Bytes, BytesMut};
 use futures::{Stream, StreamExt};
 use http::HeaderMap;
-use http::header::CONTENT_TYPE;
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use s3s::{Body, StdError};
 
 use crate::error::Error;
@@ -23,6 +24,8 @@ pub struct Form {
     buffer: BytesMut,
     /// The boundary with the line break before it.
     delimiter: Vec<u8>,
+    /// The part of the request's `Content-Length` that has not reached the buffer.
+    unread_bytes: Option<u64>,
 }
 
 /// The fields before the file, in the order sent, with lower-case names.
@@ -69,7 +72,22 @@ impl Form {
         let mut buffer = BytesMut::with_capacity(limits::FORM_FIELDS_BYTES_MAX);
         // The first boundary lacks the line break that the delimiter begins with.
         buffer.extend_from_slice(b"\r\n");
-        Ok(Self { body, buffer, delimiter: format!("\r\n--{boundary}").into_bytes() })
+
+        let delimiter = format!("\r\n--{boundary}").into_bytes();
+        let length = headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok());
+        Ok(Self {
+            body,
+            buffer,
+            delimiter,
+            unread_bytes: length.and_then(|text| text.parse().ok()),
+        })
+    }
+
+    /// The size of the file that comes next, if only the closing boundary follows it.
+    pub fn size_if_last(&self) -> Option<u64> {
+        let closing_bytes = self.delimiter.len() + b"--\r\n".len();
+        let rest_bytes = self.unread_bytes?.checked_add(self.buffer.len() as u64)?;
+        rest_bytes.checked_sub(closing_bytes as u64)
     }
 
     /// Reads the fields up to the file, whose bytes come next.
@@ -151,6 +169,8 @@ impl Form {
         match self.body.next().await {
             Some(Ok(chunk)) => {
                 self.buffer.extend_from_slice(&chunk);
+                self.unread_bytes =
+                    self.unread_bytes.and_then(|unread| unread.checked_sub(chunk.len() as u64));
                 Ok(())
             }
             Some(Err(error)) => Err(Error::from_body(error.as_ref())),

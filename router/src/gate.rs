@@ -10,9 +10,9 @@ pub mod signature;
 pub mod table;
 
 use http::header::{HeaderName, HeaderValue};
-use http::request::Parts;
 use http::{HeaderMap, Method, Uri, header};
 use percent_encoding::percent_decode_str;
+use sha2::{Digest, Sha256};
 use vaultaire_proto::{BucketName, ObjectKey, region};
 
 use crate::error::Error;
@@ -96,8 +96,12 @@ pub fn minio_admin_path<'uri>(
 }
 
 /// Parses a call of MinIO's admin API. Its key is the result of [`minio_admin_path`].
-pub fn parse_minio_admin(head: &Parts, path: &str) -> Result<ParsedRequest, Error> {
-    let Parts { method, uri, headers, .. } = head;
+pub fn parse_minio_admin(
+    method: &Method,
+    uri: &Uri,
+    headers: &mut HeaderMap,
+    path: &str,
+) -> Result<ParsedRequest, Error> {
     let operation = S3Operation::MinioAdmin;
     let query = Query::parse(uri.query().unwrap_or_default())
         .ok_or_else(|| Error::new(Code::InvalidURI))?;
@@ -105,6 +109,12 @@ pub fn parse_minio_admin(head: &Parts, path: &str) -> Result<ParsedRequest, Erro
     check_header_size(headers)?;
     if is_form(method, headers) || !signature::check(operation, &query, headers)?.is_empty() {
         return Err(Error::new(Code::InvalidRequest));
+    }
+
+    // mc sends the empty body of a PUT in chunks, but s3s needs a length to verify the body's digest.
+    let digest = headers.get("x-amz-content-sha256");
+    if digest.is_some_and(|digest| *digest == hex::encode(Sha256::digest([]))) {
+        headers.entry(header::CONTENT_LENGTH).or_insert(HeaderValue::from(0));
     }
 
     Ok(ParsedRequest {

@@ -68,6 +68,7 @@ pub mod minio_policy;
 pub mod new_version;
 pub mod object_lock;
 pub mod operation;
+pub mod post_object;
 pub mod ops;
 pub mod pack_tiers;
 pub mod parts;

@@ -50,6 +50,11 @@ impl S3Operation {
     pub fn is_read(self) -> bool {
         ["Get", "Head", "List"].iter().any(|verb| self.name().starts_with(verb))
     }
+
+    /// Whether the request's body becomes a whole object.
+    pub fn puts_object(self) -> bool {
+        matches!(self, Self::PutObject | Self::PostObject)
+    }
 }
 
 /// Whether a request would show a client an outdated object. Writes and settings stay available, and so does

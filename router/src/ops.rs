@@ -40,7 +40,6 @@ pub mod minio_admin;
 pub mod object_lock;
 pub mod object_lock_configuration;
 pub mod ownership_controls;
-pub mod post_object;
 pub mod public_access_block;
 pub mod put_acl;
 pub mod put_bucket_versioning;
@@ -55,11 +54,10 @@ pub mod upload_part_copy;
 use std::sync::Arc;
 
 use futures::FutureExt;
-use futures::future::{self, BoxFuture};
+use futures::future::BoxFuture;
 
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::error::code::Code;
 use crate::operation::S3Operation;
 use crate::reply::Reply;
 
@@ -142,9 +140,8 @@ pub(crate) fn serve(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Repl
         S3Operation::ListMultipartUploads => list_multipart_uploads::handle(ctx, call).boxed(),
         S3Operation::DeleteObjects => delete_objects::handle(ctx, call).boxed(),
         S3Operation::GetObject | S3Operation::HeadObject => get_object::handle(ctx, call).boxed(),
-        S3Operation::PutObject => put_object::handle(ctx, call).boxed(),
-        // Handled by `service`, since s3s would buffer the form.
-        S3Operation::PostObject => future::err(Error::new(Code::NotImplemented)).boxed(),
+        // A form arrives here, as the equivalent PUT, if a cutover has overtaken it.
+        S3Operation::PutObject | S3Operation::PostObject => put_object::handle(ctx, call).boxed(),
         S3Operation::CopyObject => copy_object::handle(ctx, call).boxed(),
         S3Operation::DeleteObject => delete_object::handle(ctx, call).boxed(),
         S3Operation::GetObjectAttributes => get_object_attributes::handle(ctx, call).boxed(),

@@ -1,15 +1,17 @@
 //! PostObject: an upload from a browser's form, authenticated by the signed policy in it, if it has
 //! one. The file is streamed like the body of a PUT, once the policy has allowed all that the form asks for.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
-use http::header::{ETAG, HeaderMap, HeaderName, HeaderValue, InvalidHeaderValue, LOCATION};
+use http::header::{CONTENT_LENGTH, ETAG, LOCATION};
+use http::header::{HeaderMap, HeaderName, HeaderValue, InvalidHeaderValue};
 use http::request::Parts;
 use http::{Method, StatusCode, Uri};
 use http_body::Frame;
 use http_body_util::StreamBody;
 use s3s::{Body, StdError};
-use vaultaire_proto::response::PutOutcome;
 
 use crate::access::{self, facts};
 use crate::auth::{self, Auth};
@@ -19,14 +21,14 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::boxed;
 use crate::form::policy::Policy;
-use crate::form::{Form, FormFields, FormFile, signature};
+use crate::form::{Form, FormFields, FormFile, measured, signature};
 use crate::gate::{self, ParsedRequest};
 use crate::markup::Markup;
 use crate::ops::put_object;
+use crate::query::Query;
 use crate::reply::{self, Reply};
-use crate::source_errors::Unsupported;
 use crate::tags::{self, Tagged, Tagging};
-use crate::{attributes, headers, limits, source_keys};
+use crate::{adopted, attributes, headers, limits, source_keys};
 
 /// Fields of S3's own that say something about the object.
 const OBJECT_HEADERS: &[&str] =
@@ -37,7 +39,7 @@ const DATE: &str = "x-amz-date";
 
 /// s3s is bypassed, because it would buffer the form before it authenticates the sender.
 pub async fn handle(
-    ctx: &Context,
+    ctx: &Arc<Context>,
     auth: &Auth,
     parsed: ParsedRequest,
     Parts { headers, extensions, .. }: &Parts,
@@ -78,7 +80,7 @@ pub async fn handle(
         key: Some(gate::object_key(&key)?),
         query: parsed.query,
         headers: asked,
-        body: streamed(form, length),
+        body: Body::empty(),
         trailers: None,
         identity,
         row,
@@ -99,17 +101,37 @@ pub async fn handle(
     }
 
     let bucket = access::bucket(ctx, &mut call).await?;
-    if bucket.rules.is_forwarded() {
-        return Err(Unsupported::Form.error());
-    }
-    if bucket.rules.adoption.is_some() {
-        source_keys::check_key(ctx, &call, &bucket).await?;
-    }
+    let size_if_last = form.size_if_last();
+    let (least, most) = length.unwrap_or((0, limits::PUT_BYTES_MAX));
+    let file = bounded(form.file(), least, most);
 
-    let stored = put_object::put(ctx, &mut call, &bucket).await?;
+    let put = if bucket.rules.is_forwarded() {
+        let (size_bytes, file) = measured::measure(file, size_if_last).await?;
+        call.body = as_body(file);
+        call.headers.insert(CONTENT_LENGTH, size_bytes.into());
+        // The signed policy does not cover the query, so none of it may reach the source bucket.
+        call.query = Query::default();
+        call.row = Some(bucket.clone());
+        adopted::dispatch(ctx, call).await?
+    } else {
+        if bucket.rules.adoption.is_some() {
+            source_keys::check_key(ctx, &call, &bucket).await?;
+        }
+        call.body = as_body(file);
+
+        let mut put = reply::empty(StatusCode::OK);
+        put_object::put(ctx, &mut call, &bucket).await?.describe(&mut put, &call.headers);
+        put
+    };
+
+    let etag = put.headers().get(ETAG).and_then(|etag| etag.to_str().ok()).unwrap_or_default();
     let place = parsed.address.url_of(headers, &bucket.name, &key);
-    let mut answer = describe(&fields, &bucket.name.to_string(), &key, &stored.put, place)?;
-    stored.describe(&mut answer, &call.headers);
+    let mut answer = describe(&fields, bucket.name.as_str(), &key, etag.trim_matches('"'), place);
+
+    let describes_object = |name: &HeaderName| name == ETAG || name.as_str().starts_with("x-amz-");
+    for (name, value) in put.headers().iter().filter(|(name, _)| describes_object(name)) {
+        answer.headers_mut().insert(name, value.clone());
+    }
     Ok(answer)
 }
 
@@ -181,13 +203,11 @@ fn header_value(name: &str, value: &str) -> Result<HeaderValue, InvalidHeaderVal
     }
 }
 
-/// The file as a body that fails if it is shorter or longer than the policy allows.
-fn streamed(form: Form, length: Option<(u64, u64)>) -> Body {
-    let (least, most) = length.unwrap_or((0, limits::PUT_BYTES_MAX));
-    let frames = bounded(form.file(), least, most).map(|chunk| chunk.map(Frame::data));
-    Body::http_body(StreamBody::new(frames))
+fn as_body(file: impl Stream<Item = Result<Bytes, StdError>> + Send + Sync + 'static) -> Body {
+    Body::http_body(StreamBody::new(file.map(|chunk| chunk.map(Frame::data))))
 }
 
+/// Fails if the file is shorter or longer than the policy allows.
 fn bounded(
     file: impl Stream<Item = Result<Bytes, StdError>> + Send,
     least: u64,
@@ -218,28 +238,22 @@ fn outside(code: Code, how: &str, bound: u64) -> StdError {
 }
 
 /// The response is 204, unless the form asks for another status or a redirect.
-fn describe(
-    fields: &FormFields,
-    bucket: &str,
-    key: &str,
-    put: &PutOutcome,
-    place: String,
-) -> Result<Reply, Error> {
+fn describe(fields: &FormFields, bucket: &str, key: &str, etag: &str, place: String) -> Reply {
     let redirect = fields.get("success_action_redirect").or_else(|| fields.get("redirect"));
     if let Some(address) = redirect.and_then(web_address) {
         let join = if address.contains('?') { '&' } else { '?' };
         let key = attributes::url_encode(key);
         let mut answer = reply::empty(StatusCode::SEE_OTHER);
-        let address = format!("{address}{join}bucket={bucket}&key={key}&etag=%22{}%22", put.etag);
+        let address = format!("{address}{join}bucket={bucket}&key={key}&etag=%22{etag}%22");
         reply::set_header(&mut answer, LOCATION, address);
-        return Ok(answer);
+        return answer;
     }
     let mut answer = match fields.get("success_action_status") {
         Some("200") => reply::empty(StatusCode::OK),
         Some("201") => {
             let mut xml = Markup::new();
             xml.open("PostResponse").element("Location", &place).element("Bucket", bucket);
-            xml.element("Key", key).element("ETag", &format!("\"{}\"", put.etag));
+            xml.element("Key", key).element("ETag", &format!("\"{etag}\""));
             xml.close("PostResponse");
             let mut answer = reply::raw_xml(xml.finish());
             *answer.status_mut() = StatusCode::CREATED;
@@ -248,8 +262,7 @@ fn describe(
         Some(_) | None => reply::empty(StatusCode::NO_CONTENT),
     };
     reply::set_header(&mut answer, LOCATION, place);
-    answer.headers_mut().insert(ETAG, headers::etag(put.etag));
-    Ok(answer)
+    answer
 }
 
 fn web_address(text: &str) -> Option<&str> {

@@ -35,7 +35,7 @@ use crate::key_usage::KeyUsage;
 use crate::metrics::Metrics;
 use crate::migration::Migrator;
 use crate::operation::S3Operation;
-use crate::ops::{get_object, minio_admin, post_object, sts};
+use crate::ops::{get_object, minio_admin, sts};
 use crate::reader::ObjectReader;
 use crate::reply::{self, Reply};
 use crate::s3::{self, S3Handler, Unrouted};
@@ -43,7 +43,7 @@ use crate::salvage::Salvager;
 use crate::server::Responder;
 use crate::source_connections::SourceConnections;
 use crate::traffic::{self, AnsweredRequest, Traffic};
-use crate::{function_request, http_date, limits, website};
+use crate::{function_request, http_date, limits, post_object, website};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 /// AWS sends a second ID, which SDKs put into their errors and logs. Here it repeats the first.
@@ -250,7 +250,7 @@ impl Inner {
         let waits = head.headers.contains_key(EXPECT);
         let parsed = match gate::minio_admin_path(&head.uri, &head.headers, &self.base) {
             Some(path) if Box::pin(minio_admin::is_meant(&self.ctx, &head.headers)).await => {
-                gate::parse_minio_admin(&head, path)
+                gate::parse_minio_admin(&head.method, &head.uri, &mut head.headers, path)
             }
             _ => gate::parse(&head.method, &head.uri, &mut head.headers, &self.base),
         };

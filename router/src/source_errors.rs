@@ -118,7 +118,6 @@ pub enum Unsupported {
     Setting,
     Deletion,
     AccessList,
-    Form,
 }
 
 impl Unsupported {
@@ -136,11 +135,6 @@ impl Unsupported {
             Self::AccessList => (
                 Code::AccessControlListNotSupported,
                 "An adopted bucket does not support ACLs; use a policy.",
-            ),
-            Self::Form => (
-                Code::NotImplemented,
-                "An adopted bucket does not support POST uploads, because the source needs the \
-                 length in advance; use a presigned PUT.",
             ),
         };
         Error::with(code, message)

@@ -4,23 +4,13 @@ import contextlib
 import json
 import os
 import subprocess
-import urllib.error
-import urllib.request
-from pathlib import Path
 
-import boto3
 import pytest
-from botocore.config import Config
 from botocore.exceptions import ClientError
 
-import server_logs
-from cluster import free_port, wait_until
+from minio_servers import ROOT, ROOT_USER, SECRET, TIMEOUT_S, servers
 
-ROOT_USER = "storage-root"
-SECRET = "a-secret-for-provisioning"
 OTHER_SECRET = "another-secret-for-provisioning"
-TIMEOUT_S = 120
-ROOT = {"MINIO_ROOT_USER": ROOT_USER, "MINIO_ROOT_PASSWORD": SECRET}
 
 KEYS = ["app", "reader", "member", "narrow-key", "wide-key"]
 
@@ -97,86 +87,34 @@ QUERIES = {
 }
 
 
-class Store:
-    def __init__(self, mc, folder, address):
-        self.program = mc
-        self.folder = folder
-        self.address = address
+def access(store, clients):
+    """The requests that succeed. One that needs no signature is open to every key's holder, and is listed once."""
+    allowed = set()
+    for bucket in ("uploads", "reports"):
+        requests = {"get_object": {"Key": "file"}, "put_object": {"Key": "new"}, "list_objects_v2": {}}
+        for operation, path in [("get_object", "file"), ("list_objects_v2", "?list-type=2")]:
+            if store.fetch(f"{bucket}/{path}").status == 200:
+                allowed.add(f"anonymous {operation} {bucket}")
+                del requests[operation]
 
-    def mc(self, line, key=ROOT_USER):
-        variables = {"HOME": str(self.folder), "MC_UPDATE": "off", "MC_HOST_m": f"http://{key}:{SECRET}@{self.address}"}
-        command = [self.program, "--json", *line.split()]
-        options = {"cwd": self.folder, "env": variables, "timeout": TIMEOUT_S}
-        return subprocess.run(command, capture_output=True, text=True, **options)
-
-    def run(self, line):
-        ended = self.mc(line)
-        assert ended.returncode == 0, ended.stdout + ended.stderr
-        return [json.loads(row) for row in ended.stdout.splitlines()]
-
-    def s3(self, key):
-        # MinIO closes the connection after it has refused an upload.
-        config = Config(signature_version="s3v4", proxies={}, retries={"total_max_attempts": 3})
-        credentials = {"aws_access_key_id": key, "aws_secret_access_key": SECRET}
-        return boto3.client("s3", "us-east-1", endpoint_url=f"http://{self.address}", config=config, **credentials)
-
-    def fetch(self, path, method="GET", headers=None):
-        request = urllib.request.Request(f"http://{self.address}/{path}", headers=headers or {}, method=method)
-        try:
-            return urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=TIMEOUT_S)
-        except urllib.error.HTTPError as error:
-            return error
-
-    def is_ready(self):
-        with contextlib.suppress(OSError):
-            return self.fetch("minio/health/cluster").status == 200
-
-    def access(self, clients):
-        """The requests that succeed."""
-        allowed = set()
-        for bucket in ("uploads", "reports"):
-            if self.fetch(f"{bucket}/file").status == 200:
-                allowed.add(f"anonymous get_object {bucket}")
-
-            requests = {"get_object": {"Key": "file"}, "put_object": {"Key": "new"}, "list_objects_v2": {}}
-            for key, client in clients.items():
-                for operation, arguments in requests.items():
-                    with contextlib.suppress(ClientError):
-                        getattr(client, operation)(Bucket=bucket, **arguments)
-                        allowed.add(f"{key} {operation} {bucket}")
-        return allowed
+        for key, client in clients.items():
+            for operation, arguments in requests.items():
+                with contextlib.suppress(ClientError):
+                    getattr(client, operation)(Bucket=bucket, **arguments)
+                    allowed.add(f"{key} {operation} {bucket}")
+    return allowed
 
 
 @pytest.fixture
 def start(job, tmp_path):
-    """Starts MinIO or Vaultaire with the same arguments and variables."""
-    mc = Path(job.tool("vault")) / "bin/mc"
-
     def start(name):
-        program = job.server if name == "vaultaire" else Path(job.tool("minio")) / "bin/minio"
-        folder = tmp_path / name
-        folder.mkdir()
-        for file, document in FILES.items():
-            (folder / file).write_text(json.dumps(document))
-
-        store = Store(mc, folder, f"127.0.0.1:{free_port()}")
-        addresses = ["--address", store.address, "--console-address", f"127.0.0.1:{free_port()}"]
-        quiet = {"MINIO_UPDATE": "off", "MINIO_CALLHOME_ENABLE": "off", "VAULTAIRE_ADMIN_ADDR": "127.0.0.1:0"}
-        log = stack.enter_context((folder / "log").open("w"))
-        server_logs.watch(log.name)
-
-        command = [program, "server", folder / "data", *addresses]
-        variables = {"HOME": str(folder), **ROOT, **quiet}
-        process = stack.enter_context(subprocess.Popen(command, env=variables, stdout=log, stderr=log))
-        stack.callback(process.kill)
-        wait_until(store.is_ready, name)
-
+        store = start_server(name)
         for bucket in ("uploads", "reports"):
             store.run(f"mb m/{bucket}")
             store.s3(ROOT_USER).put_object(Bucket=bucket, Key="file", Body=b"x")
         return store
 
-    with server_logs.checked(str(tmp_path)), contextlib.ExitStack() as stack:
+    with servers(job, tmp_path, FILES) as start_server:
         yield start
 
 
@@ -194,11 +132,11 @@ def test_a_script_has_the_same_effects_as_at_minio(start):
         expected, found = (store.mc(line) for store in stores)
         assert found.returncode == expected.returncode, f"{line}: {found.stdout} instead of {expected.stdout}"
 
-        expected, found = (store.access(keys) for store, keys in zip(stores, clients, strict=True))
+        expected, found = (access(store, keys) for store, keys in zip(stores, clients, strict=True))
         assert found == expected, line
         granted |= {request.split()[0] for request in found}
 
-        if line.startswith(("admin group disable", "admin user remove")):
+        if line.startswith(("admin group enable", "admin user svcacct rm")):
             for query, names in QUERIES.items():
                 expected, found = (fields(store.mc(query), names) for store in stores)
                 assert found == expected, f"{query}, after {line}"

@@ -126,7 +126,13 @@ enum Command {
 
 pub fn main() -> ExitCode {
     vaultaire_cluster::peer::install_tls_provider();
-    let words = Vec::from_iter(std::env::args_os());
+    let mut words = Vec::from_iter(std::env::args_os());
+    // MinIO's image also accepts a command that begins with the program's name.
+    if matches!(&words[..], [_, program, command, ..] if program == "minio" && command == "server")
+    {
+        words.remove(1);
+    }
+
     let wants_json = words.iter().any(|word| word == "--json");
     let cli = match parse(words) {
         Ok(cli) => cli,

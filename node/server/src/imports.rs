@@ -4,13 +4,14 @@
 mod lifecycle;
 mod settings;
 mod differences;
+mod notifications;
 
 use vaultaire_cluster::error::Error;
 use vaultaire_data::buckets;
 use vaultaire_planning::learning::adopted::Adopted;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
-use vaultaire_proto::level::DEFAULT_BACKUPS_LEVEL;
+use vaultaire_proto::level::{DEFAULT_BACKUPS_LEVEL, MINIO_EVENTS_LEVEL};
 use vaultaire_proto::policy::{POLICY_SYNTAX_LEVEL, Policy};
 use vaultaire_proto::row::import::{ImportRecord, ImportedSettings};
 use vaultaire_proto::row::source_bucket::AdoptionMode;
@@ -148,7 +149,18 @@ async fn import(
         conflict = differences::policy_conflict(&name, extras, &settings, asked.skips_policy);
     }
 
-    let supported_settings = setting_names(&settings);
+    let webhooks = queries::webhooks(ctx.proposer.catalog(), FRESH).await?;
+    let mut events = notifications::plan(&asked.notification_xml, &webhooks, found.as_ref());
+    if record.is_complete {
+        events = notifications::Plan::default();
+    } else if !events.rules.is_empty() && !ctx.proposer.catalog().supports(MINIO_EVENTS_LEVEL) {
+        events.rules.clear();
+        notes.push("its notification rules are copied only once all nodes are upgraded".to_owned());
+    }
+    notes.extend(events.notes);
+
+    let mut supported_settings = setting_names(&settings);
+    supported_settings.extend((!events.rules.is_empty()).then(|| "notifications".to_owned()));
     let response =
         admin::ImportBucketResponse { notes, expiring_rules, conflict, supported_settings };
     if request.validate_only {
@@ -177,6 +189,9 @@ async fn import(
         record.compared = request.check.map(|check| TimeMs(check.compared_ms));
         record.has_searched_drives = request.check.is_some_and(|check| check.has_searched_drives);
         buckets::change(&ctx.control, &row, BucketChange::Import { record, settings }).await?;
+    }
+    if !events.rules.is_empty() {
+        buckets::change(&ctx.control, &row, BucketChange::Events(events.rules)).await?;
     }
     Ok(response)
 }

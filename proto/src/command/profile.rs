@@ -201,7 +201,7 @@ impl Operation {
             Self::PutWebhook(Webhook { url, encrypted_token, database: Some(database), endpoint, .. })
                                            => row(18, Control, Remembered)
                 .with_bytes(url.len() + encrypted_token.len() + database.authority.len()).with_endpoint(endpoint),
-            Self::PutWebhook(webhook)      => row(if webhook.authority.is_empty() { 8 } else { 22 }, Control, Remembered)
+            Self::PutWebhook(webhook)      => row(level_of_webhook(webhook), Control, Remembered)
                 .with_bytes(webhook.url.len() + webhook.encrypted_token.len() + webhook.authority.len())
                 .with_endpoint(&webhook.endpoint),
             Self::DeleteWebhook { .. }     => row(8, Control, Remembered),
@@ -436,6 +436,14 @@ impl<'a> CommandProfile<'a> {
     fn with_endpoint(self, endpoint: &EndpointOptions) -> Self {
         let level = if endpoint.is_default() { self.level } else { self.level.max(22) };
         Self { level, variable_bytes: self.variable_bytes + endpoint.text_bytes(), ..self }
+    }
+}
+
+fn level_of_webhook(webhook: &Webhook) -> u32 {
+    match webhook {
+        Webhook { has_minio_format: true, .. } => 23,
+        Webhook { authority, .. } if !authority.is_empty() => 22,
+        _ => 8,
     }
 }
 

@@ -20,6 +20,8 @@ pub struct Webhook {
     /// Trusted CA certificates, as PEM. Empty: those of the system. A database has its own.
     pub authority: String,
     pub endpoint: EndpointOptions,
+    /// Whether messages are in MinIO's format instead of that of Amazon S3.
+    pub has_minio_format: bool,
 }
 
 /// A rule that sends the events of a bucket's objects to a webhook.

@@ -40,6 +40,11 @@ pub struct KeyManager {
 
 /// The name in a key id, which may be an alias or an ARN of any region and account.
 pub fn name_of(id: &str) -> &str {
+    // MinIO's ARNs have neither a region nor an account.
+    if let Some(name) = id.strip_prefix("arn:aws:kms:").filter(|name| !name.contains(':')) {
+        return name;
+    }
+
     let resource = id.strip_prefix("arn:").and_then(|arn| arn.splitn(5, ':').nth(4)).unwrap_or(id);
     let named = resource.strip_prefix("alias/").or_else(|| resource.strip_prefix("key/"));
     named.unwrap_or(resource)
@@ -60,6 +65,7 @@ mod tests {
         for id in ["pay", "alias/pay", &format!("{arn}:key/pay"), &format!("{arn}:alias/pay")] {
             assert_eq!(name_of(id), "pay", "{id}");
         }
+        assert_eq!(name_of("arn:aws:kms:pay"), "pay");
         assert_eq!(name_of("alias/aws/s3"), OF_RING);
     }
 }

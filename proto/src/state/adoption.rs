@@ -1,7 +1,7 @@
 //! Refuses the changes of settings that an adopted bucket does not support.
 
 use crate::command::changes::BucketChange;
-use crate::level::FENCED_CUTOVER_LEVEL;
+use crate::level::{FENCED_CUTOVER_LEVEL, MINIO_EVENTS_LEVEL};
 use crate::rejection::Rejection;
 use crate::row::Bucket;
 use crate::state::cluster_status;
@@ -18,12 +18,11 @@ pub(crate) fn check_change(
     change: &BucketChange,
 ) -> Result<(), Rejection> {
     // Older releases refuse these settings, and all replicas must decide alike.
-    let takes_own_settings = || {
-        !row.rules.is_forwarded()
-            && cluster_status::get(context.tables).command_level >= FENCED_CUTOVER_LEVEL
-    };
+    let level = || cluster_status::get(context.tables).command_level;
+    let takes_own_settings = || !row.rules.is_forwarded() && level() >= FENCED_CUTOVER_LEVEL;
 
     match change {
+        BucketChange::Events(_) if level() >= MINIO_EVENTS_LEVEL => Ok(()),
         BucketChange::Events(_) | BucketChange::Compression(_) if takes_own_settings() => Ok(()),
         BucketChange::SourceBucket { mode, .. } => match row.rules.adoption {
             None => Err(Rejection::NotAdopted),

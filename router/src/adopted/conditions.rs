@@ -109,7 +109,7 @@ pub fn permit_mode(source_bucket: &SourceConnection, call: &Call) -> PermitMode 
 }
 
 fn is_conditional_upload(source_bucket: &SourceConnection, call: &Call) -> bool {
-    matches!(call.operation, S3Operation::PutObject | S3Operation::CompleteMultipartUpload)
+    (call.operation.puts_object() || call.operation == S3Operation::CompleteMultipartUpload)
         && may_ignore(source_bucket, call)
 }
 

@@ -38,7 +38,7 @@ pub async fn confirm(
     use S3Operation as Op;
     let keys = [call.object_key()?.clone()];
     match (call.operation, outcome) {
-        (Op::PutObject | Op::DeleteObject, Ok(answer)) => {
+        (Op::PutObject | Op::PostObject | Op::DeleteObject, Ok(answer)) => {
             let etag = migration::etag_in(answer.headers());
             let version = version_in(answer.headers());
             note(ctx, bucket, &keys, etag, version.as_deref()).await?;
@@ -64,7 +64,11 @@ pub async fn confirm(
         }
         // The write may have taken effect despite the error, or may still do so.
         (
-            Op::PutObject | Op::DeleteObject | Op::CopyObject | Op::CompleteMultipartUpload,
+            Op::PutObject
+            | Op::PostObject
+            | Op::DeleteObject
+            | Op::CopyObject
+            | Op::CompleteMultipartUpload,
             Err(error),
         ) if error.status().is_server_error() => {
             _ = tokio::time::timeout(

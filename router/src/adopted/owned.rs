@@ -69,7 +69,9 @@ async fn discover_unlisted(ctx: &Arc<Context>, call: &Call, bucket: &Bucket) -> 
         | S3Operation::UploadPart
         | S3Operation::ListParts
         | S3Operation::AbortMultipartUpload => return Ok(()),
-        S3Operation::PutObject | S3Operation::CompleteMultipartUpload if !is_conditional => {
+        S3Operation::PutObject | S3Operation::PostObject | S3Operation::CompleteMultipartUpload
+            if !is_conditional =>
+        {
             return Ok(());
         }
         // Deleting a newer object must not uncover an unlisted one.

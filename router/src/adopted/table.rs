@@ -39,6 +39,7 @@ pub fn way(operation: S3Operation) -> Way {
         | Op::GetBucketLifecycleConfiguration
         | Op::GetObjectLockConfiguration => Way::Read,
         Op::PutObject
+        | Op::PostObject
         | Op::DeleteObject
         | Op::DeleteObjects
         | Op::PutObjectTagging
@@ -64,7 +65,6 @@ pub fn way(operation: S3Operation) -> Way {
         Op::PutObjectAcl | Op::PutBucketOwnershipControls | Op::DeleteBucketOwnershipControls => {
             Way::Refused(Unsupported::AccessList)
         }
-        Op::PostObject => Way::Refused(Unsupported::Form),
         Op::ListBuckets
         | Op::CreateBucket
         | Op::HeadBucket

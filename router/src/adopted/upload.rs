@@ -25,7 +25,6 @@ use crate::call::{Call, Context};
 use crate::checksum::{self, AnnouncedChecksum};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::operation::S3Operation;
 use crate::source_connections::SourceConnection;
 use crate::source_errors;
 
@@ -39,7 +38,7 @@ const SHORT_BYTES_MAX: u64 = 1 << 20;
 
 /// A long PUT takes its permit only for its last bytes, so that it does not delay a cutover.
 pub fn is_long(call: &Call) -> Result<bool, Error> {
-    let is_put = call.operation == S3Operation::PutObject;
+    let is_put = call.operation.puts_object();
     Ok(is_put && store::size(call)?.is_some_and(|size_bytes| size_bytes > SHORT_BYTES_MAX))
 }
 
@@ -76,7 +75,7 @@ pub async fn send(
             answer = answer => answer?,
         },
     };
-    if call.operation == S3Operation::PutObject {
+    if call.operation.puts_object() {
         ctx.log_access(&bucket.name, call.object_key()?, AccessKind::Put { size_bytes });
     }
     Ok(answer)

@@ -33,12 +33,16 @@ use crate::{attributes, checksum, headers};
 /// Waits until the rate limit allows this many bytes. False: moves are paused.
 pub type Pace<'a> = &'a (dyn Fn(u64) -> BoxFuture<'a, bool> + Sync + 'a);
 
+/// After this many failures, a source that lists an object but does not return it is taken to stay that way.
+const MISMATCHES_MAX: u32 = 3;
+
 /// The move that a transition asks for.
 pub struct Fetch<'a> {
     pub bucket: &'a MigratingBucket,
     pub key: &'a ObjectKey,
     pub original: &'a Version,
     pub transition: u64,
+    pub failed_attempts: u32,
     pub tier: &'a str,
     /// The class of the tier if that is an archive.
     pub archive: Option<&'a str>,
@@ -70,19 +74,31 @@ impl<'a> Fetch<'a> {
             };
             match error.status() {
                 StatusCode::NOT_FOUND | StatusCode::PRECONDITION_FAILED => {
-                    self.bucket.observe(self.key, Occasion::Doubt).await.and(Err(error))
+                    // If the object has changed at the source, this ends or blocks the move.
+                    self.bucket.observe(self.key, Occasion::Doubt).await?;
+                    if self.failed_attempts < MISMATCHES_MAX {
+                        return Err(error);
+                    }
+
+                    let reason = format!(
+                        "the source does not return the object that it lists ({}); upload it again \
+                         through the cluster, or delete it",
+                        error.code()
+                    );
+                    self.give_up(reason).await
                 }
                 StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN => {
-                    let (transition, reason) = (self.transition, error.message().to_owned());
-                    tracing::warn!(bucket = %self.bucket.row.name, key = %self.key, reason, "an object remains in the source bucket");
-                    self.bucket
-                        .change(self.key, OriginalChange::Stay { transition, reason })
-                        .await
-                        .map(|_| false)
+                    self.give_up(error.message().to_owned()).await
                 }
                 _ => Err(error),
             }
         })
+    }
+
+    async fn give_up(&self, reason: String) -> Result<bool, Error> {
+        tracing::warn!(bucket = %self.bucket.row.name, key = %self.key, reason, "an object remains in the source bucket");
+        let change = OriginalChange::Stay { transition: self.transition, reason };
+        self.bucket.change(self.key, change).await.map(|_| false)
     }
 
     async fn attempt(&self) -> Result<(), Error> {

@@ -78,17 +78,60 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     Ok(reply::empty(StatusCode::OK))
 }
 
+/// The rules of a source bucket that the cluster supports, and a note on each part that it does not.
+#[derive(Debug)]
+pub struct ImportedRules {
+    pub rules: Vec<EventRule>,
+    pub notes: Vec<String>,
+}
+
+/// Reads the rules of a bucket that is imported.
+pub fn parse_imported(text: &str) -> Result<ImportedRules, Error> {
+    let asked: dto::NotificationConfiguration = xml::parse(text.as_bytes())?;
+    let mut notes = BTreeSet::new();
+    if has_other_destinations(&asked) {
+        notes.insert(
+            "its notifications to topics, functions or EventBridge end at the cutover".into(),
+        );
+    }
+
+    let mut queues = asked.queue_configurations.unwrap_or_default();
+    queues.retain_mut(|queue| {
+        if !queue.queue_arn.ends_with(":webhook") {
+            let arn = &queue.queue_arn;
+            notes.insert(format!(
+                "its notifications to {arn:?} end at the cutover: it is no webhook"
+            ));
+            return false;
+        }
+
+        for event in queue.events.extract_if(.., |event| !is_supported(event.as_ref())) {
+            notes.insert(format!("its notifications of {:?} end at the cutover", event.as_ref()));
+        }
+        !queue.events.is_empty()
+    });
+
+    let supported =
+        dto::NotificationConfiguration { queue_configurations: Some(queues), ..Default::default() };
+    Ok(ImportedRules { rules: read(supported)?, notes: notes.into_iter().collect() })
+}
+
+fn is_supported(event: &str) -> bool {
+    event.strip_prefix("s3:").is_some_and(|event| EVENTS.contains(&event))
+}
+
+fn has_other_destinations(asked: &dto::NotificationConfiguration) -> bool {
+    asked.topic_configurations.as_ref().is_some_and(|list| !list.is_empty())
+        || asked.lambda_function_configurations.as_ref().is_some_and(|list| !list.is_empty())
+        || asked.event_bridge_configuration.is_some()
+}
+
 fn invalid(message: impl Into<String>) -> Error {
     Error::with(Code::InvalidArgument, message.into())
 }
 
 fn read(asked: dto::NotificationConfiguration) -> Result<Vec<EventRule>, Error> {
-    let lists = [
-        asked.topic_configurations.is_some_and(|list| !list.is_empty()),
-        asked.lambda_function_configurations.is_some_and(|list| !list.is_empty()),
-        asked.event_bridge_configuration.is_some(),
-    ];
-    if lists.contains(&true) {
+    if has_other_destinations(&asked) {
         return Err(Error::with(
             Code::NotImplemented,
             "Notifications go to webhooks; send a QueueConfiguration with the Queue arn:vaultaire:sqs::NAME:webhook. Nothing was changed.",
@@ -117,9 +160,7 @@ fn stored((place, queue): (usize, dto::QueueConfiguration)) -> Result<EventRule,
     if events.is_empty() {
         return Err(Error::new(Code::MalformedXML));
     }
-    let is_known =
-        |event: &&String| event.strip_prefix("s3:").is_some_and(|event| EVENTS.contains(&event));
-    if let Some(event) = events.iter().find(|event| !is_known(event)) {
+    if let Some(event) = events.iter().find(|event| !is_supported(event)) {
         return Err(invalid(format!("The event '{event}' is not supported for notifications")));
     }
     let mut rule = EventRule {

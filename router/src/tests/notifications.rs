@@ -31,6 +31,7 @@ async fn world() -> World {
         database: None,
         created: TimeMs(0),
         authority: String::new(),
+        has_minio_format: false,
         endpoint: Default::default(),
     };
     assert_eq!(world.control(Operation::PutWebhook(webhook)).await, Response::Done);

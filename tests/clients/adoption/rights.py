@@ -91,7 +91,7 @@ def read_only(case):
         here.s3.put_object(Bucket=HERE, Key="a/own", Body=b"")
     form = here.s3.generate_presigned_post(HERE, "a/own")
     fields = [part for name, value in form["fields"].items() for part in ("--form-string", f"{name}={value}")]
-    check(b"presigned PUT" in case.lane(here).output("curl", "--silent", "--noproxy", "*", *fields, "--form", "file=x", form["url"]), "a form is taken")
+    check(b"--mode shared" in case.lane(here).output("curl", "--silent", "--noproxy", "*", *fields, "--form", "file=x", form["url"]), "a form is taken")
     here.cli("adopt", "status")
     here.cli("verify")
     here.cli("unadopt", HERE)

@@ -9,6 +9,7 @@ mod session;
 mod archive;
 mod identities;
 mod policy;
+mod server_settings;
 mod quotas;
 mod drives;
 mod coverage;
@@ -120,6 +121,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         return report.print(MigrationOutcome::Serving, output);
     }
 
+    // The report comes only after the step that cannot be undone.
+    report.announce_notes();
     report.add_results(cutover::run(&session, &args, &plan).await);
 
     // The source may have changed while the objects moved.
@@ -143,6 +146,12 @@ async fn prepare_and_serve(
     plan: &Plan,
     report: &mut Report,
 ) -> Result<(), Error> {
+    // These come first, so that the export has them.
+    for name in &plan.kms_keys {
+        let create = async |client: Client| server_settings::create_kms_key(&client, name).await;
+        report.add_notes(session.retry(create).await?);
+    }
+
     if let Some(file) = &args.export_keys {
         session.retry(async |client: Client| key_export::export_once(&client, file).await).await?;
     }

@@ -117,6 +117,7 @@ async fn put(
         database: Some(Database { authority, ..Database::default() }),
         authority: String::new(),
         endpoint,
+        has_minio_format: false,
     };
     let put = Operation::PutWebhook(row.clone());
     ctx.control.ensure_supported(&put).await?;

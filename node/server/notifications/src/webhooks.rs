@@ -72,6 +72,7 @@ async fn list(
             waiting,
             waiting_since_ms: since.map(|since| since.0),
             lost,
+            has_minio_format: row.has_minio_format,
         });
     }
     Ok(ListWebhooksResponse { webhooks })
@@ -91,7 +92,7 @@ async fn put(
     ctx: &WebhooksContext,
     request: PutWebhookRequest,
 ) -> Result<PutWebhookResponse, Error> {
-    let PutWebhookRequest { name, url, token, mut authority, endpoint } = request;
+    let PutWebhookRequest { name, url, token, mut authority, endpoint, has_minio_format } = request;
     outbox::check_name("webhook", &name)?;
     let is_web = |url: &reqwest::Url| ["http", "https"].contains(&url.scheme()) && url.has_host();
     if url.len() > URL_LEN_MAX || !reqwest::Url::parse(&url).as_ref().is_ok_and(is_web) {
@@ -126,6 +127,7 @@ async fn put(
         database: None,
         authority,
         endpoint,
+        has_minio_format,
     };
     ctx.control.propose(&subject, Operation::PutWebhook(webhook)).await?;
     Ok(PutWebhookResponse {})

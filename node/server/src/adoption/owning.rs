@@ -223,15 +223,22 @@ pub async fn remaining(
     let migration = named(ctx, &request.name).await?;
     let page = migration.remaining(request.prefix, request.after).await?;
 
-    let objects = page.objects.into_iter().map(|object| admin::RemainingObject {
-        key: object.key.to_string(),
-        size_bytes: object.version.size_bytes,
-        version_id: object.version.source_id().unwrap_or_default().to_owned(),
-    });
-    Ok(admin::ListRemainingResponse {
-        objects: objects.collect(),
-        continues_after: page.continues_after,
-    })
+    // Of the moves that were given up, only the last keeps its reason.
+    let refusal =
+        queries::source_totals(ctx.proposer.catalog(), FRESH, migration.row().id).await?.refusal;
+
+    let mut objects = Vec::new();
+    for object in page.objects {
+        let refused = refusal.strip_prefix(&format!("{:?}: ", object.key.as_str()));
+        let reason = migration.failure_of(&object).await?.or(refused.map(str::to_owned));
+        objects.push(admin::RemainingObject {
+            key: object.key.to_string(),
+            size_bytes: object.version.size_bytes,
+            reason: reason.unwrap_or_default(),
+            version_id: object.version.source_id().unwrap_or_default().to_owned(),
+        });
+    }
+    Ok(admin::ListRemainingResponse { objects, continues_after: page.continues_after })
 }
 
 /// Returns the status of the migration, and its problems.
@@ -303,6 +310,13 @@ pub async fn status(
         .map(|due| due.plus_ms(kept_ms))
         .filter(|time| *time > ctx.proposer.clock().now());
 
+    let refusal = match totals.originals {
+        0 => String::new(),
+        _ => vaultaire_migration::remaining::failing_move(&ctx.proposer, row.id)
+            .await?
+            .unwrap_or(totals.refusal),
+    };
+
     let migration = admin::Migration {
         deletions_wait_until_ms: wait_until.map(|time| time.0),
         waits_for_backups: wait_until.is_some() && kept_ms > 0,
@@ -313,7 +327,7 @@ pub async fn status(
         pending_write_backs: totals.pending_write_backs,
         stale_objects: totals.stale_objects,
         out_of_band_writes: totals.out_of_band_writes,
-        refusal: if totals.originals > 0 { totals.refusal } else { String::new() },
+        refusal,
         keeps_originals: terms.keeps_originals,
         checks_conditions: terms.checks_writes && terms.checks_deletions,
         audit: audit.map(shown),

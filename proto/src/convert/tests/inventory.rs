@@ -45,6 +45,7 @@ pub fn check(golden: &mut Golden) {
         created: NOW,
         database,
         authority: String::new(),
+        has_minio_format: false,
         endpoint: Default::default(),
     };
     let change = BucketChange::Subscribe {

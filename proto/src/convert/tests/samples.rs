@@ -168,6 +168,7 @@ pub(super) fn webhook() -> Webhook {
         encrypted_token: vec![0x5e; 8],
         database: None,
         created: NOW,
+        has_minio_format: false,
         authority: String::new(),
         endpoint: Default::default(),
     }

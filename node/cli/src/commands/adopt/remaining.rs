@@ -32,7 +32,12 @@ pub async fn run(target: &Target, name: &str, prefix: &str, output: Output) -> R
 
     let objects = shown.iter().map(|object| {
         let version_id = Some(&object.version_id).filter(|id| !id.is_empty());
-        json!({ "key": object.key, "version_id": version_id, "size_bytes": object.size_bytes })
+        let mut shown =
+            json!({ "key": object.key, "version_id": version_id, "size_bytes": object.size_bytes });
+        if !object.reason.is_empty() {
+            shown["reason"] = json!(object.reason);
+        }
+        shown
     });
     output.print(&json!({ "count": count, "objects": Vec::from_iter(objects) }), || {
         text(&shown, count)
@@ -45,14 +50,18 @@ fn text(shown: &[RemainingObject], count: usize) -> String {
     }
 
     let has_versions = shown.iter().any(|object| !object.version_id.is_empty());
+    let has_reasons = shown.iter().any(|object| !object.reason.is_empty());
     let row = |object: &RemainingObject| {
         let mut cells = vec![object.key.escape_debug().to_string(), bytes(object.size_bytes)];
         cells.extend(has_versions.then(|| object.version_id.clone()));
+        cells.extend(has_reasons.then(|| object.reason.replace(char::is_control, " ")));
         cells
     };
-    let headings: &[&str] =
-        if has_versions { &["KEY", "SIZE", "VERSION ID"] } else { &["KEY", "SIZE"] };
-    let rows = table(headings, shown.iter().map(row));
+
+    let mut headings = vec!["KEY", "SIZE"];
+    headings.extend(has_versions.then_some("VERSION ID"));
+    headings.extend(has_reasons.then_some("LAST ERROR"));
+    let rows = table(&headings, shown.iter().map(row));
     let hint = if count > shown.len() { " Use --prefix to see the rest." } else { "" };
     format!("{rows}\nObjects remaining: {count}.{hint}")
 }

@@ -10,7 +10,7 @@ use vaultaire_runtime::admin;
 
 use crate::arguments::endpoint::{self, EndpointArgs};
 use crate::arguments::files::read_text;
-use crate::client::NodeArgs;
+use crate::client::{Client, NodeArgs};
 use crate::output::{Output, table, time};
 
 pub type Args = NodeArgs<Command>;
@@ -33,11 +33,20 @@ pub enum Command {
         /// A PEM file of CA certificates for the webhook, used instead of the system's.
         #[arg(long, value_name = "FILE")]
         ca_file: Option<PathBuf>,
+        /// The format of the messages.
+        #[arg(long, value_enum, default_value_t = Format::S3)]
+        format: Format,
         #[command(flatten)]
         connection: EndpointArgs,
     },
     /// Delete a webhook that no bucket's notification configuration uses.
     Delete { name: String },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Format {
+    S3,
+    Minio,
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
@@ -53,7 +62,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                 table(&header, webhooks.iter().map(row))
             })
         }
-        Command::Set { name, url, bearer_file, ca_file, connection } => {
+        Command::Set { name, url, bearer_file, ca_file, format, connection } => {
+            let has_minio_format = format == Format::Minio;
             endpoint::ensure_understood(&client, connection.is_set() || ca_file.is_some()).await?;
 
             let token = match bearer_file {
@@ -75,8 +85,13 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                 token,
                 authority: ca_file.as_deref().map(read_text).transpose()?.unwrap_or_default(),
                 endpoint: Some(endpoint),
+                has_minio_format,
             };
             client.call(request).await?;
+            if has_minio_format {
+                confirm_minio_format(&client, &name).await?;
+            }
+
             let arn = format!("arn:vaultaire:sqs::{name}:webhook");
             output.print(&json!({ "name": name, "arn": arn }), || {
                 format!("set webhook {name}: use {arn} in bucket notification configurations")
@@ -88,6 +103,18 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             output.print(&json!({ "deleted": name }), || format!("deleted webhook {name}"))
         }
     }
+}
+
+/// A node of an earlier release ignores the format.
+async fn confirm_minio_format(client: &Client, name: &str) -> Result<(), Error> {
+    let listed = client.call(admin::ListWebhooksRequest {}).await?;
+    if listed.webhooks.iter().any(|webhook| webhook.name == name && webhook.has_minio_format) {
+        return Ok(());
+    }
+
+    Err(Error::Unmet(format!(
+        "webhook {name} has the format s3; upgrade all nodes, and repeat the command"
+    )))
 }
 
 fn row(webhook: &admin::Webhook) -> Vec<String> {
@@ -109,6 +136,7 @@ fn to_json(webhook: &admin::Webhook) -> Value {
         "waiting": webhook.waiting,
         "waiting_since_ms": webhook.waiting_since_ms,
         "lost": webhook.lost,
+        "format": if webhook.has_minio_format { "minio" } else { "s3" },
         "connection": endpoint::to_json(webhook.endpoint.as_ref()),
     })
 }

@@ -19,8 +19,8 @@ use super::inspection::BucketPlan;
 use super::inventory::Finding;
 use super::plan::{self, Plan};
 use super::session::{self, Session};
-use super::source::{BucketAtSource, required};
-use super::{Args, BUCKETS_AT_ONCE, policy};
+use super::source::BucketAtSource;
+use super::{Args, BUCKETS_AT_ONCE, policy, server_settings};
 use crate::client::{Client, refused};
 use crate::output::{bytes, print_note};
 
@@ -166,7 +166,7 @@ impl<'a> Cutover<'a> {
     ) -> Result<(), Error> {
         let mut settings = self.bucket.settings.clone();
         policy::read(self.source(), self.args, &mut settings).await?.map_err(Error::Unmet)?;
-        settings.cors_xml = required(self.source(), "cors").await?;
+        settings.cors_xml = server_settings::cors(self.source(), self.args).await?.xml;
 
         let request =
             admin::ImportBucketRequest { settings: Some(settings), check, ..self.bucket.import() };
@@ -335,7 +335,12 @@ impl<'a> Cutover<'a> {
             let migration =
                 session::state(client, self.source()).await?.migration.unwrap_or_default();
             let size = bytes(migration.original_bytes);
-            self.show("moving", &format!("{} versions ({size}) remaining", migration.originals));
+            let mut progress = format!("{} versions ({size}) remaining", migration.originals);
+            if !migration.refusal.is_empty() {
+                let reason = migration.refusal.replace(char::is_control, " ");
+                progress = format!("{progress}; not moved: {reason}");
+            }
+            self.show("moving", &progress);
 
             let now = Some((queued, migration.originals));
             if left != now {
@@ -343,8 +348,8 @@ impl<'a> Cutover<'a> {
                 self.session.last_move.set(Instant::now());
             } else if self.session.last_move.get().elapsed() >= self.session.timeout {
                 return Ok(Some(format!(
-                    "no object has moved for {}. The nodes keep trying, and their logs have the \
-                     reason; very large objects need a longer --timeout",
+                    "no object has moved for {}. The nodes keep trying; very large objects need a \
+                     longer --timeout",
                     humantime::format_duration(self.session.timeout)
                 )));
             }

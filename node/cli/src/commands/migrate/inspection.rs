@@ -13,7 +13,7 @@ use vaultaire_storage::source_bucket::uploads;
 use super::inventory::{Depth, Finding, Inventory};
 use super::session::{self, Session};
 use super::source::{BucketAtSource, failed, found, required};
-use super::{Args, policy};
+use super::{Args, policy, server_settings};
 use crate::client::{Client, refused};
 
 /// Limits of migration (the mode `own`), which would otherwise be hit only after the cutover has begun.
@@ -21,18 +21,7 @@ const KEY_VERSIONS_MAX: u64 = 10_000;
 const SEAWEEDFS_VERSIONS_MAX: u64 = 1000;
 
 /// Settings that are not copied: the query parameter, the elements that show one, and the note.
-const NOT_COPIED: [(&str, &[&str], &str); 4] = [
-    (
-        "notification",
-        &[
-            "QueueConfiguration",
-            "TopicConfiguration",
-            "CloudFunctionConfiguration",
-            "EventBridgeConfiguration",
-        ],
-        "its notification rules are not migrated, because their targets are settings of the source \
-         server; after the cutover, add webhooks with `vaultaire bucket webhook set`, and set the rules again",
-    ),
+const NOT_COPIED: [(&str, &[&str], &str); 3] = [
     (
         "replication",
         &["Rule"],
@@ -90,6 +79,8 @@ impl Inspector<'_> {
         let mut plan = BucketPlan::read(source, state).await?;
         plan.settings.size_bytes_max = quota;
         plan.add_policy(self.args).await?;
+        plan.add_cors(self.args).await?;
+        plan.settings.notification_xml = plan.optional("notification").await?.unwrap_or_default();
         plan.note_other_settings().await?;
         plan.check_state(&survey, self.cluster_id);
         plan.check_settings(client, &survey, self.args).await?;
@@ -123,7 +114,6 @@ impl BucketPlan {
         let encryption = required(&source, "encryption").await?;
         let settings = admin::SourceSettings {
             tagging_xml: required(&source, "tagging").await?,
-            cors_xml: required(&source, "cors").await?,
             lifecycle_xml: required(&source, "lifecycle").await?,
             encrypts: !found(&encryption, &["Rule"])?.is_empty(),
             ..admin::SourceSettings::default()
@@ -161,6 +151,13 @@ impl BucketPlan {
             Ok(notes) => self.notes.extend(notes),
             Err(why) => self.blockers.push(why),
         }
+        Ok(())
+    }
+
+    async fn add_cors(&mut self, args: &Args) -> Result<(), Error> {
+        let cors = server_settings::cors(&self.source, args).await?;
+        self.settings.cors_xml = cors.xml;
+        self.notes.extend(cors.note.map(str::to_owned));
         Ok(())
     }
 
@@ -216,8 +213,9 @@ impl BucketPlan {
         if stage == MigrationStage::NameTaken {
             self.blockers.push(format!(
                 "the cluster has another bucket of this name. If an earlier run created it, use the \
-                 same URL as that run. Otherwise, leave this one out with --bucket and migrate it \
-                 with `vaultaire adopt s3://{name} --as NAME`"
+                 same URL as that run. If an application has created it on both sides, copy the \
+                 source's objects with an S3 client, and delete it there. Otherwise, leave this one \
+                 out with --bucket and migrate it with `vaultaire adopt s3://{name} --as NAME`"
             ));
         }
         if self.state.was_deleted {

@@ -1,6 +1,7 @@
 //! The plan of `vaultaire migrate`: everything that a run checks before it changes anything. `inspection` makes the
 //! checks for each bucket.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use futures::{StreamExt, stream};
@@ -18,19 +19,22 @@ use super::identities::{self, Import};
 use super::inspection::{BucketPlan, Inspector};
 use super::quotas::{self, BucketExport};
 use super::session::Session;
-use super::{Args, BUCKETS_AT_ONCE, archive};
+use super::{Args, BUCKETS_AT_ONCE, archive, server_settings};
 use crate::client::{Client, key_export, owner};
 use crate::output::{STDOUT, bare, bytes};
 
 /// Server-wide behavior that no bucket setting shows.
-const DIFFERENCES_FROM_MINIO: [&str; 3] = [
-    "MinIO answers CORS requests from every origin by default; if browsers use these buckets, set \
-     s3.cors_origins on the nodes before you switch the endpoint",
-    "uploads that name one of MinIO's KMS keys fail after the cutover, unless you first create a key of \
-     that name with `vaultaire encryption key create`",
+const DIFFERENCES_FROM_MINIO: [&str; 2] = [
+    "each bucket without CORS rules gets one that allows all origins, if MinIO does; for buckets that \
+     you create later, set s3.cors_origins",
     "as at Amazon S3, a missing key gives 403 instead of 404 to users who may not list the bucket, UTF-8 \
      metadata is returned in the encoding of RFC 2047, and responses have no header for nosniff",
 ];
+
+const LIMITS_BEFORE_CUTOVER: &str = "a bucket that is created through the cluster does not exist at \
+    the source, so its applications cannot switch back. Until the cutover, bucket settings such as \
+    versioning and lifecycle rules must be changed at the source, and a form's file of more than 1 MiB \
+    must be its last field";
 
 const ACCEPT_OUTDATED: &str = "--accept-outdated-identities";
 
@@ -43,6 +47,8 @@ pub struct Plan {
     pub drives: Option<Drives>,
     pub import: Option<Import>,
     pub identities: Option<identities::Report>,
+    /// The names of MinIO's KMS keys, for which the cluster creates keys of its own.
+    pub kms_keys: BTreeSet<String>,
     /// Only a dry run makes one.
     pub estimate: Option<Estimate>,
     pub notes: Vec<String>,
@@ -72,6 +78,7 @@ impl Plan {
         plan.add_identities(session, args, &listed.unwrap_or(selected)).await?;
         plan.add_tier(session, args).await?;
         plan.check_encryption(&ring, args.export_keys.as_deref());
+        plan.add_kms_keys(session, args, &ring).await;
         plan.check_drives(session, args).await?;
         plan.note_limits(session, args);
 
@@ -330,6 +337,35 @@ impl Plan {
         ));
     }
 
+    async fn add_kms_keys(
+        &mut self,
+        session: &Session,
+        args: &Args,
+        ring: &admin::GetKeyRingResponse,
+    ) {
+        let is_minio =
+            session.source.capabilities().provider == Provider::Minio || args.has_minio_files();
+        if !is_minio || self.buckets.iter().all(BucketPlan::is_finished) {
+            return;
+        }
+
+        match server_settings::missing_kms_keys(session, ring).await {
+            Ok(names) => self.kms_keys = names,
+            Err(note) => self.notes.push(note),
+        }
+        if self.kms_keys.is_empty() {
+            return;
+        }
+
+        let is_exported = ring.exported == 0 && args.export_keys.is_some();
+        let advice = if is_exported { "" } else { ". Then run `vaultaire encryption export FILE`" };
+        self.notes.push(format!(
+            "the cluster creates KMS keys of its own with MinIO's names {:?}, for uploads that name \
+             them{advice}",
+            self.kms_keys
+        ));
+    }
+
     /// The cutover checks the drives itself, when it searches them.
     async fn check_drives(&mut self, session: &Session, args: &Args) -> Result<(), Error> {
         let Some(drives) = self.drives.as_ref().filter(|_| args.dry_run) else { return Ok(()) };
@@ -357,6 +393,9 @@ impl Plan {
         if self.import.is_none() {
             let how = if is_minio { " without --iam-export" } else { "" };
             self.notes.push(format!("this run migrates no users, keys or their policies{how}"));
+        }
+        if !args.cut_over && self.buckets.iter().any(|one| !one.is_finished()) {
+            self.notes.push(LIMITS_BEFORE_CUTOVER.to_owned());
         }
         if is_minio {
             self.notes.extend(DIFFERENCES_FROM_MINIO.map(str::to_owned));

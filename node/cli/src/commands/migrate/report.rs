@@ -14,7 +14,7 @@ use super::inspection::BucketPlan;
 use super::inventory::Totals;
 use super::plan::Plan;
 use super::session::{self, Session};
-use crate::output::{Output, bare, bytes, table};
+use crate::output::{Output, bare, bytes, print_note, table};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -94,6 +94,17 @@ impl Report {
 
     pub fn add_problems(&mut self, problems: impl IntoIterator<Item = String>) {
         self.problems.extend(problems);
+    }
+
+    pub fn add_notes(&mut self, notes: impl IntoIterator<Item = String>) {
+        self.notes.extend(notes);
+    }
+
+    /// Prints the notes so far on stderr.
+    pub fn announce_notes(&self) {
+        if let Some(notes) = list("Notes", &self.notes, self.of_buckets(|bucket| &bucket.notes)) {
+            print_note(&notes);
+        }
     }
 
     pub fn set_identities(&mut self, imported: identities::Report) {
@@ -223,6 +234,7 @@ impl BucketReport {
             (is_supported("tags"), "tags"),
             (is_supported("cors"), "cors"),
             (is_supported("lifecycle"), "lifecycle"),
+            (is_supported("notifications"), "notifications"),
             (plan.settings.size_bytes_max.is_some(), "quota"),
         ];
 

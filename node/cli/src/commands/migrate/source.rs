@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use chrono::DateTime;
-use futures::TryStreamExt;
 use reqwest::{Method, StatusCode, Url};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::ClusterId;
@@ -17,7 +16,7 @@ use vaultaire_storage::outbound::redaction::redact_url;
 use vaultaire_storage::provider::{Capabilities, Provider};
 use vaultaire_storage::source_bucket::documents::texts;
 use vaultaire_storage::source_bucket::refusal::SourceError;
-use vaultaire_storage::source_bucket::{Payload, SourceClient, SourceRequest};
+use vaultaire_storage::source_bucket::{Payload, SourceClient, SourceRequest, whole_within};
 
 use crate::arguments::endpoint::EndpointArgs;
 use crate::arguments::files::read_text;
@@ -87,24 +86,23 @@ impl SourceServer {
     }
 
     /// What `mc admin cluster iam export` would write now.
-    pub async fn iam_export(&self, bytes_max: usize) -> Result<Vec<u8>, Error> {
-        // MinIO's admin API is signed like S3, but refuses an unsigned payload.
-        let client = self.client_in("minio", self.source_bucket.region.clone())?;
-        let request = SourceRequest {
-            key: "admin/v3/export-iam",
-            payload: Payload::Document(Bytes::new()),
-            ..SourceRequest::default()
-        };
-        let mut body = client.send(request).await.map_err(failed)?.into_body();
+    pub async fn iam_export(&self, bytes_max: usize) -> Result<Bytes, Error> {
+        self.minio_document("admin/v3/export-iam", Vec::new(), bytes_max).await.map_err(failed)
+    }
 
-        let mut zip = Vec::new();
-        while let Some(chunk) = body.try_next().await.map_err(failed)? {
-            zip.extend_from_slice(&chunk);
-            if zip.len() > bytes_max {
-                return Err(Error::Unmet("the source's export is too large".to_owned()));
-            }
-        }
-        Ok(zip)
+    /// Reads from one of MinIO's own APIs, which are signed like S3, but refuse an unsigned payload.
+    pub async fn minio_document(
+        &self,
+        path: &str,
+        query: Vec<(&str, &str)>,
+        bytes_max: usize,
+    ) -> Result<Bytes, SourceError> {
+        let client = self.client_in("minio", self.source_bucket.region.clone());
+        let client = client.map_err(|error| SourceError::Unreachable(error.to_string()))?;
+
+        let payload = Payload::Document(Bytes::new());
+        let request = SourceRequest { key: path, query, payload, ..SourceRequest::default() };
+        whole_within(client.send(request).await?.into_body(), bytes_max).await
     }
 
     /// A refusal also shows that the server is up.

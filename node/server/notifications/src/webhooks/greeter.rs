@@ -30,6 +30,8 @@ impl Greeter {
         let mut webhooks = queries::webhooks(self.proposer.catalog(), Consistency::Stale).await?;
         webhooks
             .retain(|webhook| webhook.database.is_none() && names.contains(webhook.name.as_str()));
+        // MinIO sends no test event, so its consumers cannot parse one.
+        webhooks.retain(|webhook| !webhook.has_minio_format);
         if webhooks.is_empty() {
             return Ok(());
         }

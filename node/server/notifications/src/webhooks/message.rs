@@ -1,9 +1,9 @@
-//! Formats the messages that webhooks receive, as S3 event notifications of version 2.1.
+//! Formats the messages that webhooks receive, as S3 event notifications of version 2.1 or in MinIO's format.
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::selector::VersionSelector;
+use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::events::PendingEvent;
 use vaultaire_proto::{BucketName, Catalog, CatalogError, Consistency, TimeMs};
 use vaultaire_router::attributes::url_encode;
@@ -27,6 +27,46 @@ pub async fn of<'a>(
     Ok(json!({ "Records": records }).to_string().into_bytes())
 }
 
+/// MinIO sends each event alone, and adds the object's content type and metadata.
+pub async fn as_minio(
+    catalog: &dyn Catalog,
+    event: &PendingEvent,
+) -> Result<Vec<u8>, CatalogError> {
+    let name = format!("s3:{}", event.name);
+    let mut record = record(&catalog.cluster().region, event);
+    record["eventVersion"] = json!("2.0");
+    record["eventSource"] = json!("minio:s3");
+    record["eventName"] = json!(name);
+
+    let object = &mut record["s3"]["object"];
+    object["key"] = json!(form_encoded(event.key.as_str()).replace('/', "%2F"));
+    if let Some(Version { attributes, .. }) = version(catalog, event).await? {
+        let content_type = attributes.headers.content_type;
+        let content_type = json!(content_type.as_deref().unwrap_or("binary/octet-stream"));
+
+        let mut metadata = Map::from_iter([("content-type".to_owned(), content_type.clone())]);
+        for (name, value) in attributes.user_metadata {
+            metadata.insert(format!("X-Amz-Meta-{}", capitalized(&name)), json!(value));
+        }
+        object["contentType"] = content_type;
+        object["userMetadata"] = metadata.into();
+    }
+
+    let key = format!("{}/{}", event.bucket, event.key.as_str());
+    Ok(json!({ "EventName": name, "Key": key, "Records": [record] }).to_string().into_bytes())
+}
+
+/// The spelling that Go gives to the name of a header.
+fn capitalized(name: &str) -> String {
+    let mut begins_word = true;
+    let letters = name.chars().map(|letter| {
+        let shown = if begins_word { letter.to_ascii_uppercase() } else { letter };
+        begins_word = letter == '-';
+        shown
+    });
+    letters.collect()
+}
+
 /// The test event that S3 sends when a bucket's notification rules are set.
 pub fn greeting(bucket: &BucketName, now: TimeMs, request: &str) -> Vec<u8> {
     let message = json!({
@@ -45,6 +85,20 @@ async fn restore(
     catalog: &dyn Catalog,
     event: &PendingEvent,
 ) -> Result<Option<Value>, CatalogError> {
+    let archived = version(catalog, event).await?.and_then(|version| version.archived);
+    Ok(archived.and_then(|archived| {
+        Some(json!({
+            "lifecycleRestorationExpiryTime": iso8601(archived.restore?.readable_until?),
+            "lifecycleRestoreStorageClass": archived.storage_class,
+        }))
+    }))
+}
+
+/// The version of an event. None: it no longer exists.
+async fn version(
+    catalog: &dyn Catalog,
+    event: &PendingEvent,
+) -> Result<Option<Version>, CatalogError> {
     let stale = Consistency::Stale;
     let Some(bucket) = queries::bucket(catalog, stale, event.bucket.clone()).await? else {
         return Ok(None);
@@ -53,13 +107,7 @@ async fn restore(
     let found =
         queries::version_without_parts(catalog, stale, bucket.id, event.key.clone(), selector);
     // Another null version may have taken its place, also in another bucket of that name.
-    let version = found.await?.and_then(VersionEntry::object).filter(|now| now.id == event.version);
-    Ok(version.and_then(|version| version.archived).and_then(|archived| {
-        Some(json!({
-            "lifecycleRestorationExpiryTime": iso8601(archived.restore?.readable_until?),
-            "lifecycleRestoreStorageClass": archived.storage_class,
-        }))
-    }))
+    Ok(found.await?.and_then(VersionEntry::object).filter(|now| now.id == event.version))
 }
 
 fn record(region: &str, event: &PendingEvent) -> Value {

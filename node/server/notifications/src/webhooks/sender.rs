@@ -175,6 +175,11 @@ async fn send_all(
         let page =
             queries::pending_events(catalog, fresh, shard, name.to_owned(), REPORTS_MAX).await?;
         let Some((last, _)) = page.last() else { return Ok(()) };
+        if webhook.has_minio_format {
+            send_singly(context, clients, cipher, (shard, &webhook), &page).await?;
+            continue;
+        }
+
         let last = *last;
         let body = message::of(catalog, page.iter().map(|(_, event)| event)).await?;
         match post(clients, cipher, &webhook, body).await {
@@ -191,9 +196,9 @@ async fn send_all(
     Ok(())
 }
 
-/// Sends events one by one, after a webhook has refused them as a batch. A refused event is dropped if the webhook
-/// accepts others, since it would block all later ones for ever. If the webhook accepts none, all are kept, since
-/// the webhook itself may be at fault.
+/// Sends events one by one, in MinIO's format or after a webhook has refused them as a batch. A refused event is
+/// dropped if the webhook accepts others, since it would block all later ones for ever. If the webhook accepts none,
+/// all are kept, since the webhook itself may be at fault.
 async fn send_singly(
     context: &WorkerContext,
     clients: &WebhookClients,
@@ -204,7 +209,12 @@ async fn send_singly(
     let (mut sent, mut refused, mut until) = (0, Vec::new(), None);
     let mut failed = None;
     for (number, event) in page {
-        let body = message::of(context.proposer.catalog(), [event]).await?;
+        let catalog = context.proposer.catalog();
+        let body = if webhook.has_minio_format {
+            message::as_minio(catalog, event).await?
+        } else {
+            message::of(catalog, [event]).await?
+        };
         match post(clients, cipher, webhook, body).await {
             Ok(()) => sent += 1,
             Err(PostError::Refused(status)) => refused.push((event, status)),

@@ -243,6 +243,7 @@ impl ObjectMove<'_> {
             key,
             original,
             transition: self.transition,
+            failed_attempts: self.row.failures.attempts,
             tier,
             archive: self.archive,
             pace,

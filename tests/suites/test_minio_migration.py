@@ -1,0 +1,167 @@
+"""An application gets the same results at MinIO, in each step of a migration, and at a new server."""
+
+import base64
+import http.server
+import itertools
+import json
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from cluster import wait_until
+from minio_servers import ROOT_USER, SECRET, servers
+
+SCRIPT = f"""
+mb m/uploads
+mb m/reports
+admin user add m app {SECRET}
+admin user add m reader {SECRET}
+admin policy attach m readwrite --user app
+admin policy attach m readonly --user reader
+anonymous set download m/reports
+event add m/uploads arn:minio:sqs::primary:webhook --event put,delete
+"""
+
+# The words in the plan for each result that differs from MinIO's.
+PLANNED = {"missing key for a reader": "403 instead of 404"}
+PLANNED_IN_STEP_2 = {**PLANNED, "large form with a last field": "must be its last field"}
+
+
+class Consumer(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.server.messages.append(json.loads(self.rfile.read(int(self.headers["Content-Length"])) or "{}"))
+        self.send_response(200)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def webhook():
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Consumer) as server:
+        server.messages = []
+        server.url = f"http://127.0.0.1:{server.server_port}/"
+        threading.Thread(target=server.serve_forever).start()
+        yield server
+        server.shutdown()
+
+
+@pytest.fixture
+def start(job, tmp_path):
+    with servers(job, tmp_path, {}) as start:
+        yield start
+
+
+@pytest.fixture
+def minio(start, webhook):
+    store = start(
+        "minio",
+        MINIO_NOTIFY_WEBHOOK_ENABLE_primary="on",
+        MINIO_NOTIFY_WEBHOOK_ENDPOINT_primary=webhook.url,
+        MINIO_KMS_SECRET_KEY="main:" + base64.b64encode(bytes(32)).decode(),
+    )
+    provision(store)
+    return store
+
+
+def provision(store):
+    for line in SCRIPT.strip().splitlines():
+        store.run(line)
+    for bucket in ("uploads", "reports"):
+        store.s3(ROOT_USER).put_object(Bucket=bucket, Key="file", Body=b"x")
+
+
+def command(job, store, *words):
+    return job.run(job.server, *words, "--data-dir", store.folder / "data").output
+
+
+def register(job, store, webhook):
+    command(job, store, "bucket", "webhook", "set", "primary", "--url", webhook.url, "--format", "minio")
+
+
+def results(job, store, webhook, prefix):
+    ended = job.run(job.tool("clients-python"), "tests/clients/minio_application.py", store.address, SECRET, prefix)
+    found = json.loads(ended.output.splitlines()[-1])
+
+    def events():
+        return [message for message in webhook.messages if message.get("Key") == f"uploads/{prefix}/a b"]
+
+    wait_until(events, "the event")
+    (message,) = events()
+    (record,) = message["Records"]
+    described = record["s3"]["object"]
+    found["event"] = {
+        "names": [message["EventName"], record["eventName"], record["eventSource"], record["s3"]["bucket"]["name"]],
+        "key": described["key"].removeprefix(prefix),
+        "object": [described[name] for name in ("size", "eTag", "contentType", "userMetadata")],
+    }
+    return found
+
+
+def differences(found, expected):
+    return {name: (found[name], expected[name]) for name in expected if found[name] != expected[name]}
+
+
+def test_a_new_server_serves_the_application_as_minio_does(job, start, minio, webhook):
+    store = start("vaultaire")
+    register(job, store, webhook)
+    provision(store)
+
+    found = differences(results(job, store, webhook, "new"), results(job, minio, webhook, "before"))
+    assert found == {"missing key for a reader": ("AccessDenied", "NoSuchKey")}
+
+
+def test_each_step_of_a_migration_differs_only_as_the_plan_says(job, start, minio, webhook):
+    expected = results(job, minio, webhook, "before")
+    assert expected["large form"][0] == 204 and expected["preflight"], expected
+
+    # Without MinIO's default for CORS, so that only the migration can provide it.
+    store = start("vaultaire", MINIO_ROOT_USER="operator", MINIO_API_CORS_ALLOW_ORIGIN="https://other.example.com")
+    minio.run("admin cluster iam export m")
+    secret = minio.folder / "secret"
+    secret.write_text(SECRET)
+    source = [f"http://{minio.address}", "--access-key", ROOT_USER, "--secret-key-file", secret, "--import-root-key"]
+    files = ["--iam-export", minio.folder / "m-iam-info.zip", "--source-drive", minio.folder / "data"]
+
+    def migrate(*options):
+        return command(job, store, "migrate", *source, *files, *options)
+
+    def assert_planned(prefix, planned):
+        found = differences(results(job, store, webhook, prefix), expected)
+        assert found.keys() == planned.keys(), found
+        assert all(words in plan for words in planned.values())
+        return found
+
+    plan = migrate("--dry-run")
+    assert "vaultaire bucket webhook set primary --url URL --format minio" in plan
+    register(job, store, webhook)
+    migrate()
+
+    refused = assert_planned("serving", PLANNED_IN_STEP_2)["large form with a last field"][0]
+    assert refused == [501, None, "NoSuchKey"]
+
+    with ThreadPoolExecutor() as pool:
+        cutover = pool.submit(migrate, "--cut-over")
+        written = write_until(store.s3("app"), cutover.done)
+        assert cutover.result().index("403 instead of 404") < cutover.result().index("uploads: complete")
+    wait_until(lambda: written <= {message.get("Key") for message in webhook.messages}, "an event for each upload")
+
+    assert_planned("complete", PLANNED)
+    for key_id in ("main", "arn:aws:kms:main"):
+        store.s3("app").put_object(Bucket="uploads", Key="kms", ServerSideEncryption="aws:kms", SSEKMSKeyId=key_id)
+
+    store.run("anonymous set none m/reports")
+    assert store.fetch("reports/file").status == 403
+
+
+def write_until(s3, is_done):
+    pause = threading.Event()
+    written = set()
+    for number in itertools.count():
+        s3.put_object(Bucket="uploads", Key=f"during/{number}", Body=b"x")
+        written.add(f"uploads/during/{number}")
+        if is_done():
+            return written
+        pause.wait(0.2)
