@@ -7,6 +7,8 @@ mod actions;
 mod resources;
 mod conditions;
 pub mod original;
+pub mod named;
+pub mod merged;
 
 use std::collections::BTreeMap;
 
@@ -115,6 +117,17 @@ pub fn full_access(owner: &str) -> String {
 
 pub fn no_access() -> String {
     document(&[json!({ "Effect": "Deny", "Action": "s3:*", "Resource": "*" })])
+}
+
+fn statements_of(stored: &str) -> Vec<Value> {
+    match parse(stored).get("Statement") {
+        Some(Value::Array(statements)) => statements.clone(),
+        one => one.into_iter().cloned().collect(),
+    }
+}
+
+fn parse(text: &str) -> Value {
+    serde_json::from_str(text).unwrap_or_default()
 }
 
 fn translate_statement(

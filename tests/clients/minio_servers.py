@@ -9,6 +9,7 @@ from pathlib import Path
 
 import boto3
 from botocore.config import Config
+from botocore.exceptions import ClientError
 
 import server_logs
 from cluster import free_port, wait_until
@@ -52,6 +53,32 @@ class Store:
     def is_ready(self):
         with contextlib.suppress(OSError):
             return self.fetch("minio/health/cluster").status == 200
+
+
+def policy(*statements):
+    return {"Version": "2012-10-17", "Statement": list(statements)}
+
+
+def statement(effect, actions, resource):
+    return {"Effect": effect, "Action": actions, "Resource": [f"arn:aws:s3:::{resource}"]}
+
+
+def access(store, clients):
+    """The requests that succeed. One that needs no signature is open to every key's holder, and is listed once."""
+    allowed = set()
+    for bucket in ("uploads", "reports"):
+        requests = {"get_object": {"Key": "file"}, "put_object": {"Key": "new"}, "list_objects_v2": {}}
+        for operation, path in [("get_object", "file"), ("list_objects_v2", "?list-type=2")]:
+            if store.fetch(f"{bucket}/{path}").status == 200:
+                allowed.add(f"anonymous {operation} {bucket}")
+                del requests[operation]
+
+        for key, client in clients.items():
+            for operation, arguments in requests.items():
+                with contextlib.suppress(ClientError):
+                    getattr(client, operation)(Bucket=bucket, **arguments)
+                    allowed.add(f"{key} {operation} {bucket}")
+    return allowed
 
 
 @contextlib.contextmanager

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from cluster import wait_until
-from minio_servers import ROOT_USER, SECRET, servers
+from minio_servers import ROOT_USER, SECRET, access, policy, servers, statement
 
 SCRIPT = f"""
 mb m/uploads
@@ -22,6 +22,12 @@ admin policy attach m readonly --user reader
 anonymous set download m/reports
 event add m/uploads arn:minio:sqs::primary:webhook --event put,delete
 """
+
+FILES = {
+    "write.json": policy(statement("Allow", ["s3:*"], "uploads/*")),
+    "read.json": policy(statement("Allow", ["s3:GetObject"], "uploads/*")),
+}
+PUBLIC = {"anonymous get_object reports", "anonymous list_objects_v2 reports"}
 
 # The words in the plan for each result that differs from MinIO's.
 PLANNED = {"missing key for a reader": "403 instead of 404"}
@@ -50,7 +56,7 @@ def webhook():
 
 @pytest.fixture
 def start(job, tmp_path):
-    with servers(job, tmp_path, {}) as start:
+    with servers(job, tmp_path, FILES) as start:
         yield start
 
 
@@ -75,6 +81,17 @@ def provision(store):
 
 def command(job, store, *words):
     return job.run(job.server, *words, "--data-dir", store.folder / "data").output
+
+
+def migration(job, minio, store):
+    """Exports MinIO's identities, and returns a function that runs one step."""
+    minio.run("admin cluster iam export m")
+    secret = minio.folder / "secret"
+    secret.write_text(SECRET)
+    source = [f"http://{minio.address}", "--access-key", ROOT_USER, "--secret-key-file", secret, "--import-root-key"]
+    files = ["--iam-export", minio.folder / "m-iam-info.zip", "--source-drive", minio.folder / "data"]
+
+    return lambda *options: command(job, store, "migrate", *source, *files, *options)
 
 
 def register(job, store, webhook):
@@ -119,14 +136,7 @@ def test_each_step_of_a_migration_differs_only_as_the_plan_says(job, start, mini
 
     # Without MinIO's default for CORS, so that only the migration can provide it.
     store = start("vaultaire", MINIO_ROOT_USER="operator", MINIO_API_CORS_ALLOW_ORIGIN="https://other.example.com")
-    minio.run("admin cluster iam export m")
-    secret = minio.folder / "secret"
-    secret.write_text(SECRET)
-    source = [f"http://{minio.address}", "--access-key", ROOT_USER, "--secret-key-file", secret, "--import-root-key"]
-    files = ["--iam-export", minio.folder / "m-iam-info.zip", "--source-drive", minio.folder / "data"]
-
-    def migrate(*options):
-        return command(job, store, "migrate", *source, *files, *options)
+    migrate = migration(job, minio, store)
 
     def assert_planned(prefix, planned):
         found = differences(results(job, store, webhook, prefix), expected)
@@ -154,6 +164,62 @@ def test_each_step_of_a_migration_differs_only_as_the_plan_says(job, start, mini
 
     store.run("anonymous set none m/reports")
     assert store.fetch("reports/file").status == 403
+
+
+# These follow the migration of the identities that `BEFORE` has created.
+BEFORE = f"""
+admin policy create m app write.json
+admin policy create m old write.json
+admin policy create m readonly read.json
+admin user add m ann {SECRET}
+admin user add m bob {SECRET}
+admin user add m eve {SECRET}
+admin user add m sam {SECRET}
+admin group add m team eve
+admin policy attach m app --user ann
+admin policy attach m app --group team
+admin policy attach m old --user bob
+admin policy attach m readwrite --user sam
+"""
+AFTER = f"""
+admin policy attach m app --user ann
+admin policy attach m app --group team
+admin policy remove m old
+admin user add m new {SECRET}
+admin policy attach m readonly --user new
+admin policy attach m app --user new
+admin policy create m app read.json
+admin policy attach m old --group team
+admin policy detach m old --group team
+admin policy attach m old --user bob
+admin policy detach m old --user bob
+admin policy remove m old
+admin user add m sam another-secret
+"""
+
+
+def test_withdrawn_access_of_migrated_users_stays_withdrawn(job, start, minio):
+    store = start("vaultaire", MINIO_ROOT_USER="operator")
+    keys = ["ann", "bob", "eve", "sam", "new"]
+    clients = {server: {key: server.s3(key) for key in keys} for server in (minio, store)}
+    for line in BEFORE.strip().splitlines():
+        minio.run(line)
+
+    # A user of the same name blocks the import, but its deletion does not count as a revocation.
+    assert store.mc(f"admin user add m ann {SECRET}", key="operator").returncode == 0
+    assert store.mc("admin user remove m ann", key="operator").returncode == 0
+    migrate = migration(job, minio, store)
+    migrate()
+
+    for line in AFTER.strip().splitlines():
+        expected, found = minio.mc(line), store.mc(line, key="operator")
+        assert found.returncode == expected.returncode, f"{line}: {found.stdout} instead of {expected.stdout}"
+        assert access(store, clients[store]) == access(minio, clients[minio]), line
+
+    withdrawn = access(store, clients[store])
+    assert withdrawn == {f"{key} get_object uploads" for key in ("ann", "eve", "new")} | PUBLIC
+    migrate("--cut-over", "--accept-outdated-identities")
+    assert access(store, clients[store]) == withdrawn
 
 
 def write_until(s3, is_done):

@@ -1,6 +1,5 @@
 """A provisioning script gives the same results at MinIO, and at a server that is started in the same way."""
 
-import contextlib
 import json
 import os
 import subprocess
@@ -8,19 +7,11 @@ import subprocess
 import pytest
 from botocore.exceptions import ClientError
 
-from minio_servers import ROOT, ROOT_USER, SECRET, TIMEOUT_S, servers
+from minio_servers import ROOT, ROOT_USER, SECRET, TIMEOUT_S, access, policy, servers, statement
 
 OTHER_SECRET = "another-secret-for-provisioning"
 
 KEYS = ["app", "reader", "member", "narrow-key", "wide-key"]
-
-
-def policy(*statements):
-    return {"Version": "2012-10-17", "Statement": list(statements)}
-
-
-def statement(effect, actions, resource):
-    return {"Effect": effect, "Action": actions, "Resource": [f"arn:aws:s3:::{resource}"]}
 
 
 FILES = {
@@ -50,8 +41,9 @@ admin policy create m limits no-reports.json
 admin policy attach m limits --group team
 admin policy create m limits read-uploads.json
 admin policy remove m limits
-admin user svcacct add m app --access-key wide-key --secret-key {SECRET}
+admin user svcacct add m app --access-key wide-key --secret-key {SECRET} --name wide --description All
 admin accesskey create m {ROOT_USER} --access-key narrow-key --secret-key {SECRET} --policy read-uploads.json
+admin user svcacct edit m narrow-key --policy read-uploads.json
 admin user svcacct disable m wide-key
 admin user svcacct enable m wide-key
 admin user svcacct edit m wide-key --secret-key {OTHER_SECRET}
@@ -82,27 +74,9 @@ QUERIES = {
     "admin group list m": ["groups"],
     "admin policy list m": ["policy"],
     "admin user svcacct list m app": ["accessKey"],
-    "admin user svcacct info m wide-key": ["parentUser", "accountStatus", "impliedPolicy"],
+    "admin user svcacct info m wide-key": ["parentUser", "accountStatus", "impliedPolicy", "name", "description"],
     "admin info m": ["status"],
 }
-
-
-def access(store, clients):
-    """The requests that succeed. One that needs no signature is open to every key's holder, and is listed once."""
-    allowed = set()
-    for bucket in ("uploads", "reports"):
-        requests = {"get_object": {"Key": "file"}, "put_object": {"Key": "new"}, "list_objects_v2": {}}
-        for operation, path in [("get_object", "file"), ("list_objects_v2", "?list-type=2")]:
-            if store.fetch(f"{bucket}/{path}").status == 200:
-                allowed.add(f"anonymous {operation} {bucket}")
-                del requests[operation]
-
-        for key, client in clients.items():
-            for operation, arguments in requests.items():
-                with contextlib.suppress(ClientError):
-                    getattr(client, operation)(Bucket=bucket, **arguments)
-                    allowed.add(f"{key} {operation} {bucket}")
-    return allowed
 
 
 @pytest.fixture
@@ -172,6 +146,9 @@ def test_admin_calls_need_an_operator_and_are_audited(start, job):
 
     store.run("admin policy attach m consoleAdmin --user app")
     assert store.mc(f"admin user add m guest {SECRET}", key="app").returncode == 0
+
+    for line in (f"add m {ROOT_USER} {OTHER_SECRET}", f"disable m {ROOT_USER}", f"remove m {ROOT_USER}"):
+        assert "is the root user" in store.mc(f"admin user {line}", key="app").stdout
 
     audit = job.run(job.server, "audit", "--json", "--data-dir", store.folder / "data").output
     assert "mc admin" in audit and "guest" in audit and SECRET not in audit

@@ -3,9 +3,9 @@
 
 mod attachments;
 mod caller;
-mod documents;
 mod groups;
 mod info;
+mod migrated;
 mod payload;
 mod policies;
 mod service_accounts;
@@ -69,7 +69,7 @@ impl MinioAdmin for MinioAdminService {
             "add-service-account" => service_accounts::add(caller).await,
             "list-service-accounts" => service_accounts::list(caller).await,
             "list-access-keys-bulk" => service_accounts::list_of_users(caller).await,
-            "info-service-account" => service_accounts::describe(caller).await,
+            "info-service-account" | "info-access-key" => service_accounts::describe(caller).await,
             "update-service-account" => service_accounts::update(caller).await,
             "delete-service-account" => service_accounts::remove(caller).await,
 

@@ -11,6 +11,7 @@ pub mod revisions;
 mod site_credentials;
 pub mod directory;
 pub mod export;
+pub mod marks;
 pub mod steps;
 pub mod plan;
 pub mod import;

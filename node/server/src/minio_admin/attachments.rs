@@ -6,11 +6,12 @@ use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use vaultaire_router::error::Error;
+use vaultaire_router::minio_policy::named::{self, GroupSettings};
 use vaultaire_runtime::admin;
 
 use super::caller::{Answer, Caller, done, invalid, time};
-use super::documents::{self, GroupSettings};
 use super::groups::Groups;
+use super::migrated::{self, OwnPolicy};
 use super::{policies, users};
 
 type Names = BTreeSet<String>;
@@ -26,8 +27,9 @@ struct Request {
 
 /// The user or group of a request, as it was read.
 enum Holder {
-    User(Box<admin::User>),
+    User { user: Box<admin::User>, own: OwnPolicy },
     Group { name: String, settings: GroupSettings },
+    MigratedGroup(OwnPolicy),
 }
 
 pub async fn attach(caller: &Caller) -> Answer {
@@ -54,8 +56,8 @@ pub async fn detach(caller: &Caller) -> Answer {
 
     let former = holder.policies();
     let detached = &policies & &former;
-    if detached != policies {
-        holder.refuse_own_policy(caller).await?;
+    if detached != policies || holder.is_migrated() {
+        holder.refuse_own_policy()?;
     }
     if detached.is_empty() {
         return Err(already_applied());
@@ -74,7 +76,7 @@ pub async fn replace(caller: &Caller) -> Answer {
 
     let groups = Groups::read(caller).await?;
     let holder = Holder::find(caller, &groups, user, group).await?;
-    holder.refuse_own_policy(caller).await?;
+    holder.refuse_own_policy()?;
 
     let names = caller.call.query.get("policyName").unwrap_or_default().split(',').map(str::trim);
     let policies = names.filter(|name| !name.is_empty()).map(str::to_owned).collect();
@@ -85,24 +87,27 @@ pub async fn replace(caller: &Caller) -> Answer {
 pub async fn list(caller: &Caller) -> Answer {
     let groups = Groups::read(caller).await?;
     let users = users::all(caller).await?;
+    let own = migrated::of_users(caller, &users).await?;
+    let of_user = |name: &str| {
+        let found = users.get(name).zip(own.get(name));
+        found.map(|(user, own)| users::attached_policies(user, own)).unwrap_or_default()
+    };
     let of_group = |name: &str| {
-        let settings = groups.settings(name).unwrap_or_default();
-        (!settings.policies.is_empty())
-            .then(|| json!({ "group": name, "policies": settings.policies }))
+        let policies = groups.attached_policies(name);
+        (!policies.is_empty()).then(|| json!({ "group": name, "policies": policies }))
     };
 
     let of_users = caller.parameters("user").into_iter().filter_map(|name| {
         let user = users.get(name)?;
         let inherited = Vec::from_iter(user.groups.iter().filter_map(|group| of_group(group)));
-        let policies = users::attached_policies(user);
-        Some(json!({ "user": name, "policies": policies, "memberOfMappings": inherited }))
+        Some(json!({ "user": name, "policies": of_user(name), "memberOfMappings": inherited }))
     });
     let of_users = Vec::from_iter(of_users);
     let of_groups = Vec::from_iter(caller.parameters("group").into_iter().filter_map(of_group));
 
     let asked = caller.parameters("policy");
     let asks_for_all = caller.call.query.iter().next().is_none();
-    let mut of_policies = holders(&groups, &users);
+    let mut of_policies = holders(&groups, users.keys().map(|name| (name, of_user(name))));
     of_policies.retain(|name, _| asks_for_all || asked.contains(&name.as_str()));
 
     let answer = json!({
@@ -115,16 +120,19 @@ pub async fn list(caller: &Caller) -> Answer {
 }
 
 /// The users and groups of each policy that has any.
-fn holders(groups: &Groups, users: &BTreeMap<String, admin::User>) -> BTreeMap<String, Value> {
+fn holders<'a>(
+    groups: &'a Groups,
+    users: impl Iterator<Item = (&'a String, Names)>,
+) -> BTreeMap<String, Value> {
     let mut holders = BTreeMap::<String, (Vec<&String>, Vec<&String>)>::new();
 
-    for (name, user) in users {
-        for policy in users::attached_policies(user) {
-            holders.entry(policy.to_owned()).or_default().0.push(name);
+    for (name, policies) in users {
+        for policy in policies {
+            holders.entry(policy).or_default().0.push(name);
         }
     }
     for name in groups.names() {
-        for policy in groups.settings(name).unwrap_or_default().policies {
+        for policy in groups.attached_policies(name) {
             holders.entry(policy).or_default().1.push(name);
         }
     }
@@ -144,53 +152,87 @@ impl Holder {
         group: &str,
     ) -> Result<Self, Error> {
         match (user.is_empty(), group.is_empty()) {
-            (false, true) => Ok(Self::User(Box::new(users::get(caller, user).await?))),
-            (true, false) => {
-                Ok(Self::Group { name: group.to_owned(), settings: groups.settings(group)? })
+            (false, true) => {
+                let user = Box::new(users::get_changeable(caller, user).await?);
+                Ok(Self::User { own: OwnPolicy::of_user(caller, &user).await?, user })
             }
+            (true, false) => match groups.own_policy(group)? {
+                own if own.owner().is_some() => Ok(Self::MigratedGroup(own)),
+                _ => Ok(Self::Group { name: group.to_owned(), settings: groups.settings(group)? }),
+            },
             _ => Err(invalid("name either a user or a group")),
         }
     }
 
     fn policies(&self) -> Names {
         match self {
-            Self::User(user) => {
-                users::attached_policies(user).into_iter().map(str::to_owned).collect()
-            }
+            Self::User { user, own } => users::attached_policies(user, own),
             Self::Group { settings, .. } => settings.policies.clone(),
+            Self::MigratedGroup(own) => own.policy.names(),
         }
     }
 
-    /// A migration merges the policies of a user into its own. A call that should withdraw one of them must not
-    /// succeed without an effect.
-    async fn refuse_own_policy(&self, caller: &Caller) -> Result<(), Error> {
-        let Self::User(user) = self else { return Ok(()) };
-        let rules = caller.ask(admin::GetUserRulesRequest { user: user.name.clone() }).await?;
-        if !documents::has_statements(&rules.policy) {
+    fn own_policy(&self) -> Option<&OwnPolicy> {
+        match self {
+            Self::User { own, .. } | Self::MigratedGroup(own) => Some(own),
+            Self::Group { .. } => None,
+        }
+    }
+
+    fn is_migrated(&self) -> bool {
+        self.own_policy().is_some_and(|own| own.owner().is_some())
+    }
+
+    /// A call that should withdraw a policy must not succeed while statements without a name may grant the same.
+    fn refuse_own_policy(&self) -> Result<(), Error> {
+        if !self.own_policy().is_some_and(|own| own.policy.has_unnamed_statements()) {
             return Ok(());
         }
 
-        let name = users::name_of(&user.name);
-        Err(invalid(format!(
-            "nothing was changed: user {name} has its own policy, which may grant the same access; \
-             replace or delete it with `vaultaire user policy {name}`"
-        )))
+        Err(invalid(
+            "nothing was changed: the user or group has its own policy, which may grant the same \
+             access; replace or delete it with `vaultaire user policy` or `vaultaire user group`",
+        ))
     }
 
     async fn set(self, caller: &Caller, mut groups: Groups, policies: Names) -> Result<(), Error> {
-        for name in &policies {
-            policies::ensure_stored(caller, &mut groups, name).await?;
-        }
-
         match self {
-            Self::User(user) => {
+            Self::User { user, mut own } => {
+                let copied = own.policy.names();
+                let joined = &policies - &copied;
+                for name in &joined {
+                    policies::ensure_stored(caller, &mut groups, name).await?;
+                }
+
                 let mut wanted = user.groups.clone();
-                wanted.retain(|group| documents::policy_of(group).is_none());
-                wanted.extend(policies.iter().map(|name| documents::group_of(name)));
-                users::set_groups(caller, *user, wanted).await
+                wanted.retain(|group| {
+                    named::policy_of(group).is_none_or(|one| policies.contains(one))
+                });
+                let added = joined.iter().map(|name| named::group_of(name));
+                wanted.extend(added.filter(|group| !user.groups.contains(group)));
+
+                (&copied - &policies).iter().for_each(|name| own.policy.remove(name));
+                own.store(caller).await?;
+
+                // Storing its own policy has given the user a new revision.
+                let current = users::get(caller, users::name_of(&user.name)).await?;
+                let is_as_read = current.groups == user.groups;
+                users::set_groups(caller, if is_as_read { current } else { *user }, wanted).await
             }
             Self::Group { name, settings } => {
+                for name in &policies {
+                    policies::ensure_stored(caller, &mut groups, name).await?;
+                }
                 groups.configure(caller, &name, &GroupSettings { policies, ..settings }).await
+            }
+            Self::MigratedGroup(mut own) => {
+                let copied = own.policy.names();
+                (&copied - &policies).iter().for_each(|name| own.policy.remove(name));
+
+                for name in &(&policies - &copied) {
+                    own.copy(name, &policies::document(&groups, name)?)?;
+                }
+                own.store(caller).await
             }
         }
     }

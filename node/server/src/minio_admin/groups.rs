@@ -1,15 +1,16 @@
 //! `mc admin group`, and the cluster's groups as all calls read and write them.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::Deserialize;
 use serde_json::json;
 use vaultaire_proto::policy::Policy;
 use vaultaire_router::error::Error;
+use vaultaire_router::minio_policy::named::{self, GroupSettings};
 use vaultaire_runtime::admin;
 
 use super::caller::{Answer, Caller, done, invalid, is_disabled, missing, plain, status_name};
-use super::documents::{self, GroupSettings};
+use super::migrated::OwnPolicy;
 use super::users;
 
 /// All groups of the cluster, including those of named policies.
@@ -38,11 +39,11 @@ impl Groups {
 
     /// The names of the groups that are not named policies.
     pub fn names(&self) -> impl Iterator<Item = &String> {
-        self.policies.keys().filter(|name| documents::policy_of(name).is_none())
+        self.policies.keys().filter(|name| named::policy_of(name).is_none())
     }
 
     fn policy(&self, name: &str) -> Result<&str, Error> {
-        let policy = self.policies.get(name).filter(|_| documents::policy_of(name).is_none());
+        let policy = self.policies.get(name).filter(|_| named::policy_of(name).is_none());
         policy.map(String::as_str).ok_or_else(|| missing("XMinioAdminNoSuchGroup", "group", name))
     }
 
@@ -53,6 +54,18 @@ impl Groups {
                 "group {name} has its own policy, which this would replace; change it with `vaultaire user group`"
             ))
         })
+    }
+
+    pub fn own_policy(&self, name: &str) -> Result<OwnPolicy, Error> {
+        let revision = self.revisions.get(name).copied().unwrap_or_default();
+        Ok(OwnPolicy::of_group(name, self.policy(name)?, revision))
+    }
+
+    /// The named policies of a group, whether they were attached or migrated.
+    pub fn attached_policies(&self, name: &str) -> BTreeSet<String> {
+        let mut names = self.settings(name).unwrap_or_default().policies;
+        names.extend(self.own_policy(name).iter().flat_map(|own| own.policy.names()));
+        names
     }
 
     pub async fn put(&mut self, caller: &Caller, name: &str, policy: String) -> Result<(), Error> {
@@ -110,10 +123,10 @@ pub async fn update_members(caller: &Caller) -> Answer {
     // An unknown member changes nothing.
     let mut users = BTreeMap::new();
     for name in &members {
-        users.insert(name, users::get(caller, name).await?);
+        users.insert(name, users::get_changeable(caller, name).await?);
     }
 
-    if documents::policy_of(&group).is_some() {
+    if named::policy_of(&group).is_some() {
         return Err(invalid(format!("the name {group} is reserved for a policy; choose another")));
     } else if is_remove {
         groups.policy(&group)?;
@@ -143,20 +156,21 @@ pub async fn list(caller: &Caller) -> Answer {
 
 pub async fn describe(caller: &Caller) -> Answer {
     let name = caller.parameter("group")?;
-    let settings = GroupSettings::of(Groups::read(caller).await?.policy(name)?);
+    let groups = Groups::read(caller).await?;
+    let settings = GroupSettings::of(groups.policy(name)?);
 
     let mut members = users::all(caller).await?;
     members.retain(|_, user| user.groups.iter().any(|group| group == name));
 
-    let policy = match &settings {
-        Some(settings) => Vec::from_iter(settings.policies.iter().map(String::as_str)).join(","),
-        None => users::OWN_POLICY.to_owned(),
-    };
+    let mut policies = Vec::from_iter(groups.attached_policies(name));
+    if settings.is_none() && groups.own_policy(name)?.policy.has_unnamed_statements() {
+        policies.push(users::OWN_POLICY.to_owned());
+    }
     plain(&json!({
         "name": name,
         "status": status_name(settings.is_some_and(|settings| settings.is_disabled)),
         "members": Vec::from_iter(members.keys()),
-        "policy": policy,
+        "policy": policies.join(","),
     }))
 }
 

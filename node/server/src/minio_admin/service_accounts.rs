@@ -8,10 +8,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use vaultaire_cluster::data_dir::secrets::Credentials;
 use vaultaire_router::error::Error;
+use vaultaire_router::minio_policy::named::{self, OF_KEYS};
 use vaultaire_runtime::admin;
 
 use super::caller::{Answer, Caller, invalid, is_disabled, missing, time};
-use super::documents::{self, OF_KEYS};
 use super::users;
 
 const NO_ACCOUNT: &str = "XMinioAdminServiceAccountNotFound";
@@ -51,14 +51,13 @@ pub async fn add(caller: &Caller) -> Answer {
         )));
     }
 
-    let texts = [account.name, account.description];
     let request = admin::AddKeyRequest {
         user,
         access_key: access_key.clone(),
         secret_key: secret_key.clone(),
         valid_ms: lifetime_ms(caller, account.expiration.as_deref())?,
         policy: session_policy(&account.policy)?,
-        description: Vec::from_iter(texts.into_iter().filter(|text| !text.is_empty())).join(": "),
+        description: with_name(&account.name, &account.description),
         replaces_secret: false,
     };
     let key = caller.ask(request).await?.key.unwrap_or_default();
@@ -101,7 +100,7 @@ pub async fn describe(caller: &Caller) -> Answer {
 
     let mut answer = to_json(&key);
     if !key.policy.is_empty() {
-        answer["policy"] = documents::original(&key.policy, OF_KEYS).to_string().into();
+        answer["policy"] = named::original(&key.policy, OF_KEYS).to_string().into();
     }
     caller.encrypted(&answer).await
 }
@@ -109,7 +108,17 @@ pub async fn describe(caller: &Caller) -> Answer {
 pub async fn update(caller: &Caller) -> Answer {
     let key = named(caller).await?;
     let Change { new_secret_key, new_status, others } = caller.encrypted_body().await?;
-    if others.values().any(|value| !value.is_null()) {
+
+    // A script that runs again sends the values that it has set before.
+    let (name, description) = split_name(&key.description);
+    let is_unchanged = |field: &str, value: &Value| match field {
+        _ if value.is_null() => true,
+        "newPolicy" => session_policy(value).is_ok_and(|policy| policy == key.policy),
+        "newName" => value == name,
+        "newDescription" => value == description,
+        _ => false,
+    };
+    if !others.iter().all(|(field, value)| is_unchanged(field, value)) {
         return Err(invalid(
             "only the secret key and the status of a service account can change; to change anything else, remove it and add it again",
         ));
@@ -167,13 +176,29 @@ async fn accounts_of(caller: &Caller, user: &str) -> Result<Vec<Value>, Error> {
     Ok(keys.iter().filter(|key| is_service_account(key)).map(to_json).collect())
 }
 
+/// A key has only a description, which therefore begins with the account's name in brackets.
+fn with_name(name: &str, description: &str) -> String {
+    if name.is_empty() {
+        return description.to_owned();
+    }
+    format!("[{name}] {description}").trim_end().to_owned()
+}
+
+fn split_name(description: &str) -> (&str, &str) {
+    let parts = description.strip_prefix('[').and_then(|rest| rest.split_once(']'));
+    parts.map_or(("", description), |(name, rest)| (name, rest.trim_start()))
+}
+
 fn to_json(key: &admin::Key) -> Value {
+    let (name, description) = split_name(&key.description);
     json!({
         "accessKey": key.access_key,
         "parentUser": users::name_of(&key.user),
         "accountStatus": if key.is_inactive { "off" } else { "on" },
         "impliedPolicy": key.policy.is_empty(),
-        "description": key.description,
+        "name": name,
+        "description": description,
+        "userType": "Service Account",
         "expiration": time(key.expires_ms),
     })
 }
@@ -183,7 +208,7 @@ fn session_policy(document: &Value) -> Result<String, Error> {
     if document.is_null() {
         return Ok(String::new());
     }
-    documents::translate(document, OF_KEYS)
+    named::translate(document, OF_KEYS)
         .map_err(|why| invalid(format!("the policy is not supported: {why}")))
 }
 

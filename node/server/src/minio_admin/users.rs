@@ -1,20 +1,25 @@
 //! `mc admin user`. A MinIO user is a restricted user with an access key of the same name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 use vaultaire_identity::users::migration::{check_key, check_user_name};
+use vaultaire_proto::policy::actions::OPERATE;
 use vaultaire_proto::row::replication::USER_PREFIX;
 use vaultaire_router::error::Error;
+use vaultaire_router::minio_policy::named;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::{KEYS, USERS};
 
 use super::caller::{Answer, Caller, done, invalid, is_disabled, missing, plain, status_name};
-use super::documents;
+use super::migrated::{self, OwnPolicy};
 
-/// Stands for a policy without a name, such as one that a migration has imported.
+/// Stands for a policy without a name, such as one that was set with `vaultaire user policy`.
 pub const OWN_POLICY: &str = "(inline)";
+
+const PROTECTED: &str =
+    "is the root user, or another user whose permissions were set in another way";
 
 /// Enough for a million users or keys.
 const PAGES_MAX: usize = 1000;
@@ -77,11 +82,12 @@ async fn refuse_takeover(
 ) -> Result<(), Error> {
     let why = match (user, key) {
         _ if name == caller.call.access_key => "is the access key of this request",
+        (Some(user), _) if is_protected(caller, user).await? => PROTECTED,
         (Some(user), Some(key)) if key.user == user.name => return Ok(()),
         (_, Some(_)) => "is an access key of another user",
         (None, None) => return Ok(()),
         (Some(user), None) => {
-            let has_rights = !user.is_restricted || user.has_policy || !user.groups.is_empty();
+            let has_rights = user.has_policy || !user.groups.is_empty();
             if !has_rights && user.sso.is_none() && keys(caller, &user.name).await?.is_empty() {
                 return Ok(());
             }
@@ -93,18 +99,22 @@ async fn refuse_takeover(
 
 pub async fn list(caller: &Caller) -> Answer {
     let users = all(caller).await?;
-    let described: BTreeMap<_, _> =
-        users.iter().map(|(name, user)| (name, to_json(user))).collect();
+    let own = migrated::of_users(caller, &users).await?;
+    let described =
+        users.iter().zip(own.values()).map(|((name, user), own)| (name, to_json(user, own)));
+    let described = BTreeMap::from_iter(described);
 
     caller.encrypted(&json!(described)).await
 }
 
 pub async fn describe(caller: &Caller) -> Answer {
-    plain(&to_json(&get(caller, caller.parameter("accessKey")?).await?))
+    let user = get(caller, caller.parameter("accessKey")?).await?;
+
+    plain(&to_json(&user, &OwnPolicy::of_user(caller, &user).await?))
 }
 
 pub async fn set_status(caller: &Caller) -> Answer {
-    let user = get(caller, caller.parameter("accessKey")?).await?.name;
+    let user = get_changeable(caller, caller.parameter("accessKey")?).await?.name;
     let is_disabled = is_disabled(caller.parameter("status")?)?;
 
     caller.ask(admin::SetUserStatusRequest { user, is_disabled }).await?;
@@ -112,16 +122,19 @@ pub async fn set_status(caller: &Caller) -> Answer {
 }
 
 pub async fn remove(caller: &Caller) -> Answer {
-    let user = get(caller, caller.parameter("accessKey")?).await?.name;
+    let user = get_changeable(caller, caller.parameter("accessKey")?).await?.name;
 
     caller.ask(admin::DeleteUserRequest { user }).await?;
     done()
 }
 
-fn to_json(user: &admin::User) -> Value {
-    let mut policies = attached_policies(user);
-    policies.extend((user.has_policy || !user.is_restricted).then_some(OWN_POLICY));
-    let groups = user.groups.iter().filter(|group| documents::policy_of(group).is_none());
+fn to_json(user: &admin::User, own: &OwnPolicy) -> Value {
+    let mut policies = Vec::from_iter(attached_policies(user, own));
+    if own.policy.has_unnamed_statements() || !user.is_restricted {
+        policies.push(OWN_POLICY.to_owned());
+    }
+
+    let groups = user.groups.iter().filter(|group| named::policy_of(group).is_none());
 
     json!({
         "status": status_name(user.is_disabled),
@@ -130,10 +143,10 @@ fn to_json(user: &admin::User) -> Value {
     })
 }
 
-pub fn attached_policies(user: &admin::User) -> Vec<&str> {
-    let mut policies =
-        Vec::from_iter(user.groups.iter().filter_map(|one| documents::policy_of(one)));
-    policies.sort_unstable();
+/// The named policies of a user, whether they were attached or migrated.
+pub fn attached_policies(user: &admin::User, own: &OwnPolicy) -> BTreeSet<String> {
+    let mut policies = own.policy.names();
+    policies.extend(user.groups.iter().filter_map(|one| named::policy_of(one)).map(str::to_owned));
     policies
 }
 
@@ -152,6 +165,20 @@ pub async fn find(caller: &Caller, name: &str) -> Result<Option<admin::User>, Er
 
 pub async fn get(caller: &Caller, name: &str) -> Result<admin::User, Error> {
     find(caller, name).await?.ok_or_else(|| missing("XMinioAdminNoSuchUser", "user", name))
+}
+
+/// A user that may be changed. As at MinIO, the root user may not.
+pub async fn get_changeable(caller: &Caller, name: &str) -> Result<admin::User, Error> {
+    let user = get(caller, name).await?;
+    if is_protected(caller, &user).await? {
+        return Err(invalid(format!("{name} {PROTECTED}; change it with `vaultaire user`")));
+    }
+    Ok(user)
+}
+
+async fn is_protected(caller: &Caller, user: &admin::User) -> Result<bool, Error> {
+    let own = OwnPolicy::of_user(caller, user).await?;
+    Ok(!user.is_restricted || own.owner().is_none() && own.policy.text().contains(OPERATE))
 }
 
 pub async fn find_key(caller: &Caller, access_key: &str) -> Result<Option<admin::Key>, Error> {

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use serde::Serialize;
 use tonic::Code;
 use vaultaire_cluster::error::Error;
-use vaultaire_identity::users::migration::marks;
+use vaultaire_identity::users::marks;
 use vaultaire_proto::policy::{POLICY_BYTES_MAX, Policy};
 use vaultaire_router::minio_policy::{self, Subject, original};
 use vaultaire_runtime::admin;

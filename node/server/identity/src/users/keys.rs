@@ -22,6 +22,7 @@ use vaultaire_runtime::grpc::pages::page_size;
 use vaultaire_runtime::grpc::{completed_calls, details, names};
 use vaultaire_runtime::{admin, handlers};
 
+use crate::users::marks;
 use crate::users::{IdentityContext, revisions, rules, site_credentials};
 
 const PAGE_MAX: usize = 1000;
@@ -259,8 +260,10 @@ async fn replace_secret(
     let subject = format!("access key {}", row.access_key);
     let entity = Entity::Key(row.access_key.clone());
     let encrypted_secret = ctx.cipher.encrypt_secret_key(&row.access_key, secret);
+    let description = marks::with_own_secret(&row.description);
 
-    let change = IdentityChange::ReplaceKey { key: AccessKey { encrypted_secret, ..row } };
+    let key = AccessKey { encrypted_secret, description, ..row };
+    let change = IdentityChange::ReplaceKey { key };
     revisions::change(ctx, &subject, entity, change).await
 }
 

@@ -2,7 +2,6 @@
 //! translated their policies. `marks` identifies the entries that earlier calls have written, and `plan` decides
 //! what to change.
 
-pub mod marks;
 mod plan;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,7 +70,7 @@ async fn migrate(
 /// The policies of the request that parse. The plan reports the others.
 fn readable_policies(request: &admin::MigrateIdentitiesRequest) -> Vec<Policy> {
     let of_users = request.users.iter().map(|user| &user.policy);
-    let of_groups = request.groups.iter().map(|group| &group.policy);
+    let of_groups = request.groups.iter().chain(&request.named_policies).map(|group| &group.policy);
     let texts = request.keys.iter().map(|key| &key.policy).chain(of_users).chain(of_groups);
 
     texts.filter_map(|text| Policy::parse_of_user(text).ok()).collect()
@@ -99,6 +98,7 @@ fn check_request(request: &admin::MigrateIdentitiesRequest) -> Result<(), Error>
 
     request.users.iter().try_for_each(|user| check_user_name(&user.name))?;
     request.groups.iter().try_for_each(|group| rules::check_group(&group.name))?;
+    request.named_policies.iter().try_for_each(|group| rules::check_group(&group.name))?;
     request.keys.iter().try_for_each(check_key)
 }
 

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use vaultaire_identity::users::migration::{check_key, check_user_name};
 use vaultaire_identity::users::rules::check_group;
-use vaultaire_router::minio_policy::{self as policy, Subject};
+use vaultaire_proto::policy::{NO_PERMISSIONS, Policy};
+use vaultaire_router::minio_policy::{self as policy, Subject, merged, named};
 use vaultaire_runtime::admin::{MigrateIdentitiesRequest, MigratedKey, MigratedUser, UserGroup};
 
 use super::export::{Export, Mapping, ServiceAccount, Status};
@@ -46,6 +47,7 @@ pub fn translate(
 
     translator.add_owner();
     translator.add_groups();
+    translator.add_named_policies();
     translator.add_users();
     let service_accounts = translator.add_service_accounts();
     translator.note_external_identities();
@@ -55,6 +57,11 @@ pub fn translate(
             .blockers
             .insert(format!("{root_user:?} is not the root user, since it is exported"));
     }
+    translator.notes.insert(format!(
+        "user {} stands for MinIO's root user, and has its service accounts. Imported policies reach \
+         only the buckets of that user and of the imported users, not those that others create",
+        source.owner
+    ));
     if args.import_root_key {
         translator.add_root_key(source);
     } else {
@@ -108,6 +115,37 @@ impl Translator<'_> {
                 }
             };
             self.request.groups.push(UserGroup { name: name.clone(), policy });
+        }
+    }
+
+    /// Makes MinIO's policies available to `mc admin policy attach`.
+    fn add_named_policies(&mut self) {
+        let built_in = named::built_in();
+        let effect = |document| {
+            let translated = policy::translate(document, named::OF_USERS).ok()?;
+            Some(policy::document(&translated.statements))
+        };
+
+        for (name, document) in &self.export.policies {
+            let default = built_in.get(name);
+            if default.is_some_and(|default| effect(default) == effect(document)) {
+                continue;
+            }
+
+            let group = named::group_of(name);
+            let stored = named::translate(document, named::OF_USERS).and_then(|stored| {
+                check_group(&group).map_err(|error| error.to_string())?;
+                let parsed = Policy::parse_of_user(&stored).and_then(|read| read.check_new(true));
+                parsed.map(|()| stored).map_err(|error| error.to_string())
+            });
+            if let Err(why) = &stored {
+                self.notes.insert(format!("policy {name:?} cannot be attached to others: {why}"));
+            }
+
+            // The built-in policy of that name may allow more.
+            let stored = stored.ok().or_else(|| default.map(|_| NO_PERMISSIONS.to_owned()));
+            let stored = stored.map(|policy| UserGroup { name: group, policy });
+            self.request.named_policies.extend(stored);
         }
     }
 
@@ -238,7 +276,10 @@ impl Translator<'_> {
         for name in mapping.into_iter().flat_map(Mapping::policies) {
             let what = format!("policy {name:?}");
             match export.policies.get(name) {
-                Some(document) => statements.extend(self.statements(&what, document, subject)),
+                Some(document) => {
+                    statements
+                        .extend(merged::marked(name, &self.statements(&what, document, subject)));
+                }
                 None => {
                     self.notes.insert(format!("{what} is attached, but does not exist at MinIO"));
                 }

@@ -14,9 +14,9 @@ use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::identity::KeyLimits;
 use vaultaire_runtime::admin::{MigrateIdentitiesRequest, MigratedKey, MigratedUser, UserGroup};
 
-use super::marks::{self, Source};
 use crate::users::export::{Identities, KeyPermissions, Times, UserPermissions};
 use crate::users::lifecycle::names_user;
+use crate::users::marks::{self, Source};
 use crate::users::steps::Step;
 
 const OVERWRITE: &str = "--overwrite-identities";
@@ -82,6 +82,7 @@ impl Plan {
         planner.removals();
         planner.former_root_keys();
         request.groups.iter().for_each(|group| planner.group(group));
+        request.named_policies.iter().for_each(|policy| planner.named_policy(policy));
         request.keys.iter().for_each(|key| planner.key(key));
         request.users.iter().for_each(|user| planner.user(user));
 
@@ -151,7 +152,7 @@ impl Planner<'_> {
         let keys: BTreeSet<&String> = request.keys.iter().map(|key| &key.access_key).collect();
         let mark = marks::of_key(&request.owner);
         for (id, key) in &here.keys {
-            if key.description != mark || key.is_inactive || keys.contains(id) {
+            if marks::in_key(&key.description) != mark || key.is_inactive || keys.contains(id) {
                 continue;
             }
 
@@ -172,7 +173,7 @@ impl Planner<'_> {
         let current = request.keys.iter().find(|key| key.is_root);
 
         for (id, key) in &here.keys {
-            if key.description != mark || key.is_inactive {
+            if marks::in_key(&key.description) != mark || key.is_inactive {
                 continue;
             }
 
@@ -218,6 +219,25 @@ impl Planner<'_> {
         }
     }
 
+    /// Such a group has no members until somebody attaches its policy. One that exists is the cluster's own.
+    fn named_policy(&mut self, UserGroup { name, policy }: &UserGroup) {
+        let subject = format!("group {name}");
+        match self.here.groups.get(name) {
+            None if self.stays_deleted(&self.here.history.groups, name) => {
+                self.keep(&subject, "deleted");
+            }
+            None => {
+                self.check_policy(&subject, policy);
+                self.set_group(Phase::Change, name.clone(), policy.clone());
+            }
+            Some(current) if marks::have_same_statements(current, policy) => {}
+            Some(_) => self.notes.push(format!(
+                "{subject} differs from the source's policy of that name, and stays so; before you \
+                 attach that policy, set it with `mc admin policy create`"
+            )),
+        }
+    }
+
     fn key(&mut self, wanted: &MigratedKey) {
         let (request, here) = (self.request, self.here);
         let subject = format!("access key {}", wanted.access_key);
@@ -240,7 +260,7 @@ impl Planner<'_> {
         };
 
         let descriptions = [marks::of_key(&request.owner), marks::of_root_key(&request.owner)];
-        if !descriptions.contains(&current.description) {
+        if !descriptions.iter().any(|mark| mark == marks::in_key(&current.description)) {
             self.collision(&subject);
         } else if has_no_user {
             self.conflict(&format!("user {}", wanted.user));
@@ -250,13 +270,23 @@ impl Planner<'_> {
     }
 
     fn update_key(&mut self, subject: &str, wanted: &MigratedKey, current: &KeyPermissions) {
+        let keeps_secret = marks::has_own_secret(&current.description) && !self.request.overwrite;
+        if keeps_secret && current.secret_key != wanted.secret_key {
+            self.keep(&format!("the secret of {subject}"), "changed");
+        }
+
         let is_same = current.user == wanted.user
-            && current.secret_key == wanted.secret_key
+            && (keeps_secret || current.secret_key == wanted.secret_key)
             && current.policy == wanted.policy
             && current.expires_ms.unwrap_or_default() == wanted.expires_ms;
         if !is_same {
             self.users_of_replaced_keys.extend([current.user.clone(), wanted.user.clone()]);
-            let (credentials, row) = self.key_of(wanted);
+            let (mut credentials, mut row) = self.key_of(wanted);
+            if keeps_secret {
+                credentials.secret_key = Secret::new(current.secret_key.as_str());
+                row.description.clone_from(&current.description);
+            }
+
             let step = Step::ReplaceKey { name: wanted.user.clone(), credentials, row };
             self.steps.push((Phase::Resume, format!("update {subject}"), step));
         }
@@ -441,8 +471,9 @@ impl Planner<'_> {
     fn is_migrated_user(&self, name: &str) -> bool {
         let owner = &self.request.owner;
         let Some(user) = self.here.users.get(name) else { return false };
-        let is_own_key =
-            |key: &KeyPermissions| key.user == name && key.description == marks::of_key(owner);
+        let is_own_key = |key: &KeyPermissions| {
+            key.user == name && marks::in_key(&key.description) == marks::of_key(owner)
+        };
 
         marks::is_marked(owner, &user.policy)
             || self.here.keys.get(name).is_some_and(is_own_key)
@@ -482,9 +513,18 @@ impl Planner<'_> {
         is_plain && !has_limited_keys && !has_other_buckets
     }
 
-    /// Whether an absent entry was deleted by an operator, and so must not be re-created.
+    /// Whether an absent entry was deleted by an operator, and so must not be re-created. An entry that was deleted
+    /// before the first import only had the same name.
     fn stays_deleted(&self, history: &BTreeMap<String, Times>, name: &str) -> bool {
-        !self.request.overwrite && history.get(name).is_some_and(|times| times.deleted_ms > 0)
+        let owner = &self.request.owner;
+        let first_import_ms = match self.here.history.groups.get(owner) {
+            Some(times) if times.deleted_ms == 0 => times.created_ms,
+            None if !self.here.groups.contains_key(owner) && name != owner => u64::MAX,
+            Some(_) | None => 0,
+        };
+
+        let deleted_ms = history.get(name).map_or(0, |times| times.deleted_ms);
+        !self.request.overwrite && deleted_ms > 0 && deleted_ms >= first_import_ms
     }
 
     fn check_policy(&mut self, subject: &str, policy: &str) {

@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use vaultaire_proto::policy::NO_PERMISSIONS;
 use vaultaire_proto::policy::actions::{OPERATE, VIEW};
-use vaultaire_router::minio_policy::{self, Subject};
+
+use super::{Subject, parse, statements_of};
 
 const GROUP_PREFIX: &str = "policy+";
 const DOCUMENT_MARK: &str = "minio:";
@@ -54,7 +55,11 @@ pub fn built_in() -> BTreeMap<String, Value> {
 
 /// The policy to store for a document, or why it cannot have the effect that it has at MinIO.
 pub fn translate(document: &Value, subject: Subject<'_>) -> Result<String, String> {
-    let mut translated = minio_policy::translate(document, subject)?;
+    Ok(with_id(&statements(document, subject)?, format!("{DOCUMENT_MARK}{document}")))
+}
+
+pub fn statements(document: &Value, subject: Subject<'_>) -> Result<Vec<Value>, String> {
+    let mut translated = super::translate(document, subject)?;
     if let Some(omission) = translated.omissions.pop() {
         return Err(omission);
     }
@@ -64,7 +69,7 @@ pub fn translate(document: &Value, subject: Subject<'_>) -> Result<String, Strin
         one => std::slice::from_ref(one),
     };
     translated.statements.extend(written.iter().filter_map(administration));
-    Ok(with_id(&translated.statements, format!("{DOCUMENT_MARK}{document}")))
+    Ok(translated.statements)
 }
 
 /// The cluster does not divide administration into actions. So only an Allow of all grants it, and a Deny of any
@@ -96,7 +101,7 @@ pub fn original(stored: &str, subject: Subject<'_>) -> Value {
 }
 
 /// Whether a policy that `mc admin` has not written has an effect.
-pub fn has_statements(stored: &str) -> bool {
+fn has_statements(stored: &str) -> bool {
     !stored.is_empty() && parse(stored)["Statement"] != parse(NO_PERMISSIONS)["Statement"]
 }
 
@@ -116,7 +121,7 @@ impl GroupSettings {
             attached.flat_map(|stored| statements_of(stored)).collect();
 
         if self.is_disabled {
-            statements = statements_of(&minio_policy::no_access());
+            statements = statements_of(&super::no_access());
             statements
                 .push(json!({ "Effect": "Deny", "Action": [OPERATE, VIEW], "Resource": "*" }));
         }
@@ -124,21 +129,10 @@ impl GroupSettings {
     }
 }
 
-fn statements_of(stored: &str) -> Vec<Value> {
-    match parse(stored).get("Statement") {
-        Some(Value::Array(statements)) => statements.clone(),
-        one => one.into_iter().cloned().collect(),
-    }
-}
-
 fn with_id(statements: &[Value], id: String) -> String {
-    let mut policy = parse(&minio_policy::document(statements));
+    let mut policy = parse(&super::document(statements));
     policy["Id"] = id.into();
     policy.to_string()
-}
-
-fn parse(text: &str) -> Value {
-    serde_json::from_str(text).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use vaultaire_proto::policy::NO_PERMISSIONS;
 
 const SOURCE_PREFIX: &str = "migration-source:";
 const SUSPENDED: &str = "suspended";
+const OWN_SECRET: &str = "; its secret was set in the cluster";
 const DIGEST_BYTES: usize = 12;
 
 /// The server whose identities are in a group, as that group's policy records it.
@@ -62,12 +63,40 @@ pub(super) fn have_same_mark(one: &str, other: &str) -> bool {
     id_of(one) == id_of(other)
 }
 
+pub(super) fn have_same_statements(one: &str, other: &str) -> bool {
+    member(one, "Statement") == member(other, "Statement")
+}
+
 pub(super) fn of_key(owner: &str) -> String {
     format!("Migrated with the buckets of {owner}")
 }
 
 pub(super) fn of_root_key(owner: &str) -> String {
     format!("Root key, migrated with the buckets of {owner}")
+}
+
+/// The owner that the `Id` of a marked policy names.
+pub fn owner_in(id: &str) -> Option<&str> {
+    Some(id.strip_prefix("migration:")?.rsplit_once(':')?.0)
+}
+
+/// The description of a key whose secret is replaced. A later import must not bring the former secret back.
+pub(crate) fn with_own_secret(description: &str) -> String {
+    let is_migrated =
+        [of_key(""), of_root_key("")].iter().any(|mark| description.starts_with(mark));
+    if is_migrated && !has_own_secret(description) {
+        return format!("{description}{OWN_SECRET}");
+    }
+    description.to_owned()
+}
+
+pub(super) fn has_own_secret(description: &str) -> bool {
+    description.ends_with(OWN_SECRET)
+}
+
+/// The part of a key's description that its import has written.
+pub(super) fn in_key(description: &str) -> &str {
+    description.strip_suffix(OWN_SECRET).unwrap_or(description)
 }
 
 fn prefix(owner: &str) -> String {

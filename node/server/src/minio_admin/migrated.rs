@@ -1,0 +1,122 @@
+//! The users and groups that a migration has imported. Each has its own copy of the statements of its named policies,
+//! which hold only in the buckets of that migration.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+use vaultaire_identity::users::marks;
+use vaultaire_proto::policy::Policy;
+use vaultaire_router::error::Error;
+use vaultaire_router::minio_policy::merged::MergedPolicy;
+use vaultaire_router::minio_policy::{Subject, named};
+use vaultaire_runtime::admin;
+
+use super::caller::{Caller, invalid};
+
+/// The policy of a user or group, as it was read.
+pub struct OwnPolicy {
+    holder: Holder,
+    revision: u64,
+    stored: MergedPolicy,
+    pub policy: MergedPolicy,
+}
+
+enum Holder {
+    /// By its resource name.
+    User(String),
+    Group(String),
+}
+
+impl OwnPolicy {
+    pub async fn of_user(caller: &Caller, user: &admin::User) -> Result<Self, Error> {
+        let mut rules = admin::GetUserRulesResponse::default();
+        if user.has_policy {
+            rules = caller.ask(admin::GetUserRulesRequest { user: user.name.clone() }).await?;
+        }
+        Ok(Self::new(Holder::User(user.name.clone()), &rules.policy, rules.revision))
+    }
+
+    pub fn of_group(name: &str, stored: &str, revision: u64) -> Self {
+        Self::new(Holder::Group(name.to_owned()), stored, revision)
+    }
+
+    fn new(holder: Holder, stored: &str, revision: u64) -> Self {
+        let stored = MergedPolicy::read(stored);
+        Self { holder, revision, policy: stored.clone(), stored }
+    }
+
+    /// The user who owns the buckets of its migration. None: no migration has written the policy.
+    pub fn owner(&self) -> Option<&str> {
+        marks::owner_in(self.stored.id())
+    }
+
+    /// Copies a named policy into this one, without storing the result.
+    pub fn copy(&mut self, name: &str, document: &Value) -> Result<(), Error> {
+        let refused = |why: String| {
+            invalid(format!("nothing was changed: policy {name} for {}: {why}", self.subject()))
+        };
+        let owner = self.owner().ok_or_else(|| {
+            refused("its own policy has lost the Id that names its migration".to_owned())
+        })?;
+        let statements = named::statements(document, Subject::User { owner: Some(owner) });
+
+        let mut policy = self.policy.clone();
+        policy.set(name, &statements.map_err(refused)?);
+        Policy::parse_of_user(&policy.text()).map_err(|error| refused(error.to_string()))?;
+
+        self.policy = policy;
+        Ok(())
+    }
+
+    pub async fn store(self, caller: &Caller) -> Result<(), Error> {
+        let policy = self.policy.text();
+        if policy == self.stored.text() {
+            return Ok(());
+        }
+
+        match self.holder {
+            Holder::User(user) => {
+                caller.change(admin::SetUserPolicyRequest { user, policy }, self.revision).await
+            }
+            Holder::Group(name) => {
+                let group = Some(admin::UserGroup { name, policy });
+                caller.change(admin::PutUserGroupRequest { group }, self.revision).await
+            }
+        }
+    }
+
+    fn subject(&self) -> String {
+        match &self.holder {
+            Holder::User(name) => name.replacen("users/", "user ", 1),
+            Holder::Group(name) => format!("group {name}"),
+        }
+    }
+}
+
+/// The own policies of these users, by their names.
+pub async fn of_users(
+    caller: &Caller,
+    users: &BTreeMap<String, admin::User>,
+) -> Result<BTreeMap<String, OwnPolicy>, Error> {
+    let mut policies = BTreeMap::new();
+    for (name, user) in users {
+        policies.insert(name.clone(), OwnPolicy::of_user(caller, user).await?);
+    }
+    Ok(policies)
+}
+
+/// Gives each of these policies the new statements of a named policy, without storing them.
+pub fn replace(copies: &mut [OwnPolicy], name: &str, document: &Value) -> Result<(), Error> {
+    let owners = BTreeSet::from_iter(copies.iter().map(|copy| copy.owner().map(str::to_owned)));
+    for copy in copies.iter_mut() {
+        copy.copy(name, document)?;
+    }
+
+    if owners.len() > 1 && copies.iter().any(|copy| copy.policy.text() != copy.stored.text()) {
+        return Err(invalid(format!(
+            "nothing was changed: several migrated servers had a policy {name}; create the policy \
+             under another name, attach that, and detach {name}"
+        )));
+    }
+    Ok(())
+}
