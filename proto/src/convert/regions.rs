@@ -39,7 +39,7 @@ record!(
     MirrorState, "mirroring of a version", { revivals }, renamed { deleted_at: deleted_at_ms },
     absent Some(Self::default())
 );
-record!(MirroredRemoval, "mirrored removal", { revivals, is_by_rule, hold_changed, retention_changed, hold_changes, retention_changes });
+record!(MirroredRemoval, "mirrored removal", { revivals, is_by_rule, hold_changed, retention_changed, hold_changes, retention_changes, newest });
 record!(LockHistory, "lock history", { retention_changed, hold_changed, local_retention, shared_retention, hold_changes, retention_changes });
 record!(LockChange, "lock change", { site, id, is_active, retention });
 

@@ -25,6 +25,8 @@ pub struct MirroredRemoval {
     pub retention_changed: Option<VersionId>,
     pub hold_changes: Vec<LockChange>,
     pub retention_changes: Vec<LockChange>,
+    /// The newest entry that the key had at that site after the removal.
+    pub newest: Option<VersionId>,
 }
 
 impl BucketId {

@@ -13,7 +13,9 @@ use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone};
 use crate::state::context::Context;
 use crate::state::listing::merge::Listing;
 use crate::state::unsent::{self, Wanted};
-use crate::state::{deletion_guard, removal_queue, rows, skipped, tombstone, upgrade, version};
+use crate::state::{
+    deletion_guard, mirror, removal_queue, rows, skipped, tombstone, upgrade, version,
+};
 use crate::time::TimeMs;
 
 /// Versions that one command looks at.
@@ -180,10 +182,15 @@ fn queue_tombstones(
     pass: &mut Pass,
     rules: &[ReplicationRule],
 ) -> bool {
-    let page = tombstone::page(context.tables, link.bucket, pass.after.as_ref(), PAGE);
+    let mut page = tombstone::page(context.tables, link.bucket, pass.after.as_ref(), PAGE);
     let is_foreign = rows::unsent::is_foreign(context.tables, &link.remote);
     let is_mirrored = is_mirror_link(context, link, rules);
-    for row in &page {
+    for row in &mut page {
+        // Otherwise a site that joins would serve the version until the first comparison.
+        if is_mirrored {
+            mirror::removal::mirror_earlier(context, link.bucket, row);
+        }
+
         let rule = rules.iter().find(|rule| rule.selects(&row.key, &[]));
         let is_wanted = |rule: &&ReplicationRule| match row.removal {
             _ if is_mirrored && row.mirrored.is_some() => true,

@@ -4,6 +4,7 @@
 use super::{as_queued, find, for_each_site, leads_to_site, queue_for_sites, recovery};
 use crate::command::Target;
 use crate::command::replication::RemoveReplica;
+use crate::id::{BucketId, VersionId};
 use crate::object::guards::RetentionMode;
 use crate::object::lock_changes::{LockChange, has_unknown};
 use crate::object::lock_history::LockHistory;
@@ -17,6 +18,9 @@ use crate::state::context::Context;
 use crate::state::removal_queue::{self, new_tombstone};
 use crate::state::{deletion_guard, guard, rows, tombstone, unsent, version};
 use crate::time::TimeMs;
+
+/// The most removals of one key that are followed to tell whether a client has uncovered a version.
+const REMOVALS_FOLLOWED_MAX: usize = 100;
 
 /// Queues the deletion of an entry that a client or a lifecycle rule has just removed here.
 pub(crate) fn queue(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
@@ -38,6 +42,7 @@ pub(crate) fn queue(context: &mut Context<'_>, target: &Target, entry: &VersionE
         retention_changed: history.retention_changed,
         hold_changes: history.hold_changes,
         retention_changes: history.retention_changes,
+        newest: version::newest_id(context.tables, *bucket, key),
     };
     let is_guarded = matches!(entry, VersionEntry::Object(_)) && !removal.is_by_rule;
 
@@ -109,10 +114,12 @@ pub(super) fn apply_earlier(context: &mut Context<'_>, target: &Target, entry: V
 /// Whether this site knows something that would have prevented the deletion.
 fn must_stay(
     context: &Context<'_>,
-    Target { bucket, key, .. }: &Target,
+    target: &Target,
     entry: &VersionEntry,
     sent: &MirroredRemoval,
 ) -> bool {
+    let Target { bucket, key, .. } = target;
+
     // Two clusters can give one ordinary ID to different versions.
     if entry.replication() == ReplicationStatus::Unasked && entry.id().time().is_none() {
         return true;
@@ -120,9 +127,13 @@ fn must_stay(
 
     let is_newest = version::newest_id(context.tables, *bucket, key) == Some(entry.id());
     match entry {
-        // An undelete has made it current again.
         VersionEntry::Object(version) if sent.is_by_rule => {
-            is_newest || is_locked(version, context.now)
+            let is_unchanged = version.lock_history().retention_changed >= sent.retention_changed;
+            let is_retained = version.retentions().any(|retention| retention.until > context.now);
+
+            is_newest && was_uncovered(context, target, version.id, sent)
+                || is_retained && is_unchanged
+                || has_unknown_lock(version, sent, context.now)
         }
         VersionEntry::Object(version) => has_unknown_lock(version, sent, context.now),
         // A rule removes only a marker that hides nothing.
@@ -132,6 +143,43 @@ fn must_stay(
                 && removal_queue::data_below(context.tables, *bucket, key, marker.id).is_some()
         }
     }
+}
+
+/// Whether a client has made an expired version current again. The version is also the newest at a site that has
+/// missed its successors, or at which they have expired first. Each removal names the entry that it has left on top.
+fn was_uncovered(
+    context: &Context<'_>,
+    Target { bucket, key, .. }: &Target,
+    id: VersionId,
+    sent: &MirroredRemoval,
+) -> bool {
+    let Some(mut successor) = sent.newest else { return true };
+
+    for _ in 0..REMOVALS_FOLLOWED_MAX {
+        let Some(row) = tombstone::find(context.tables, *bucket, key, successor) else {
+            return false;
+        };
+        let Some(removal) = row.mirrored else {
+            return matches!(row.removal, Removal::Undeleted | Removal::Erased);
+        };
+
+        match removal.newest {
+            Some(newest) if newest > id => successor = newest,
+            newest => return newest == Some(id) && !removal.is_by_rule,
+        }
+    }
+    true
+}
+
+/// Makes a client's deletion from before the bucket was mirrored one that other sites apply.
+pub(crate) fn mirror_earlier(context: &mut Context<'_>, bucket: BucketId, row: &mut Tombstone) {
+    if row.mirrored.is_some() || row.removal != Removal::Erased {
+        return;
+    }
+
+    let newest = version::newest_id(context.tables, bucket, &row.key);
+    row.mirrored = Some(MirroredRemoval { newest, ..MirroredRemoval::default() });
+    tombstone::put(context.tables, bucket, row);
 }
 
 fn is_locked(version: &Version, now: TimeMs) -> bool {

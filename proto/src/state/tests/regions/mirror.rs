@@ -258,6 +258,59 @@ fn an_undelete_wins_over_a_concurrent_expiration() {
 }
 
 #[test]
+fn two_undone_overwrites_win_over_a_concurrent_expiration_in_either_order() {
+    for order in [[1, 2], [2, 1]] {
+        let (mut eu, mut us) = pair(true);
+        let ids = [(); 3].map(|()| eu.put(K));
+        exchange(&mut eu, &mut us);
+
+        eu.expire(K, Expiring::Noncurrent(ids[0])).unwrap();
+        order.iter().for_each(|place| drop(erase(&mut us, ids[*place])));
+        exchange(&mut eu, &mut us);
+
+        assert_eq!((eu.ids(K), us.ids(K)), (vec![ids[0]], vec![ids[0]]));
+    }
+}
+
+#[test]
+fn a_site_that_has_missed_the_successor_or_the_release_does_not_undo_an_expiration() {
+    for is_held in [false, true] {
+        let (mut eu, mut us) = pair(true);
+        let version = eu.put(K);
+        if is_held {
+            hold(&mut eu, version, true);
+        }
+        exchange(&mut eu, &mut us);
+
+        let backup = us.clone();
+        hold(&mut eu, version, false);
+        let successor = eu.put(K);
+        exchange(&mut eu, &mut us);
+
+        eu.expire(K, Expiring::Noncurrent(version)).unwrap();
+        erase(&mut eu, successor);
+        us.rollback(&backup);
+        exchange(&mut eu, &mut us);
+
+        assert_eq!((eu.ids(K), us.ids(K)), (vec![], vec![]), "held: {is_held}");
+    }
+}
+
+#[test]
+fn a_site_that_joins_again_applies_the_deletions_in_between_without_a_comparison() {
+    let (mut eu, mut us) = pair(true);
+    let [good, bad] = [(); 2].map(|()| eu.put(K));
+    exchange(&mut eu, &mut us);
+
+    join(&mut eu, &[], false);
+    erase(&mut eu, bad);
+    join(&mut eu, &["us"], true);
+    exchange(&mut eu, &mut us);
+
+    assert_eq!((us.ids(K), recoverable(&us)), (vec![good], vec![bad]));
+}
+
+#[test]
 fn the_guard_holds_a_mass_deletion_of_noncurrent_versions() {
     let (mut eu, mut us) = pair(true);
     let keys = Vec::from_iter((0..1400).map(|number| format!("k{number}")));
