@@ -298,7 +298,8 @@ def test_one_missing_copy_in_a_cloud_leads_to_the_others(mounted_site):
     wait_until(lambda: "vaultaire_unreadable_blobs 5" in http_get(node.http, "/metrics"), "the count of all losses")
 
 
-def test_a_cloud_that_was_rolled_back_keeps_the_former_copies_of_lost_objects(mounted_site):
+@pytest.mark.parametrize("is_packed", [False, True])
+def test_a_cloud_that_was_rolled_back_keeps_the_former_copies_of_lost_objects(mounted_site, is_packed):
     store, section = mounted_site.minio()
     node = mounted_site.configure("n1", disks=1, sections=section)
     gc = '\n[gc]\nupload_grace = "3s"\nresweep = ["20s", "40s", "60s", "80s"]\n'
@@ -306,9 +307,13 @@ def test_a_cloud_that_was_rolled_back_keeps_the_former_copies_of_lost_objects(mo
     mounted_site.expected_failures.extend(["has no blob at", "We encountered an internal error"])
     node.start()
 
-    body = node.put("photo", 2 * MIB)["photo"]
+    size = MIB // 2 if is_packed else 2 * MIB
+    if is_packed:
+        node.cli("bucket", "packing", BUCKET, "--on")
+    body = node.put("photo", size)["photo"]
     node.cli("tier", "move", f"s3://{BUCKET}/photo", "--to", "cold", "--wait")
-    (former,) = cloud_blobs(store)
+    (former,) = cloud_blobs(store, size)
+    assert former.endswith(".pack") == is_packed
     stored = store.get_object(Bucket="cold", Key=former)
     snapshot = {"Key": former, "Body": stored["Body"].read(), "Metadata": stored["Metadata"]}
 
@@ -317,9 +322,9 @@ def test_a_cloud_that_was_rolled_back_keeps_the_former_copies_of_lost_objects(mo
     node.start()
     for tier in ("hot", "cold"):
         node.cli("tier", "move", f"s3://{BUCKET}/photo", "--to", tier, "--wait")
-    wait_until(lambda: former not in cloud_blobs(store) and not node.blob_files(2 * MIB), "garbage collection")
+    wait_until(lambda: former not in cloud_blobs(store, size) and not node.blob_files(size), "garbage collection")
 
-    store.delete_object(Bucket="cold", Key=cloud_blobs(store)[0])
+    store.delete_object(Bucket="cold", Key=cloud_blobs(store, size)[0])
     store.put_object(Bucket="cold", **snapshot)
     eventually(lambda: node.problems("objects_unreadable"), bool, "the problem")
     wait_until(lambda: Path(node.log).read_text().count("blobs without metadata are kept") >= 2, "two sweeps")
@@ -329,9 +334,9 @@ def test_a_cloud_that_was_rolled_back_keeps_the_former_copies_of_lost_objects(mo
     assert node.s3.get_object(Bucket=BUCKET, Key="photo")["Body"].read() == body
 
 
-def cloud_blobs(store):
+def cloud_blobs(store, size):
     listed = store.list_objects_v2(Bucket="cold", Prefix="w/").get("Contents", [])
-    return [one["Key"] for one in listed if one["Size"] >= 2 * MIB]
+    return [one["Key"] for one in listed if one["Size"] >= size]
 
 
 def write_to_cloud(node):

@@ -56,7 +56,7 @@ impl Error {
             ),
             Rejection::Replicating => Self::with(
                 Code::InvalidBucketState,
-                "A replication configuration is present on this bucket, so you cannot change the versioning state. To change the versioning state, first delete the replication configuration.",
+                "A replication configuration is present on this bucket, so you cannot change the versioning state. To change the versioning state, first delete the replication configuration. A bucket that sites share must also be excluded from site replication.",
             ),
             Rejection::OtherVersion => Self::with(
                 Code::InvalidArgument,
@@ -199,13 +199,6 @@ impl From<StorageError> for Error {
                      again later, and check `vaultaire backend list`.",
                 );
             }
-            // The store has started without its volume. Health reports that, and a retry goes to another backend.
-            StorageError::IdentityMissing { .. } => {
-                tracing::error!(%error, "a backend has lost its identity");
-                return Self::slow_down(
-                    "The storage backend is not available; try again later, and check `vaultaire info`.",
-                );
-            }
             StorageError::WrongSize { .. } => return Self::new(Code::IncompleteBody),
             StorageError::ChecksumMismatch { .. } => return Self::new(Code::BadDigest),
             StorageError::Body { source } => return Self::from_body(source.as_ref()),
@@ -220,11 +213,14 @@ impl From<StorageError> for Error {
                 tracing::warn!(%error, "an object is in an archive");
                 Self::new(Code::InvalidObjectState)
             }
-            Class::Missing
-            | Class::Conflict
-            | Class::Request
-            | Class::Operator
-            | Class::Corrupt => internal(&error),
+            // Health names the cause. A retry may reach another backend, or a node with working credentials.
+            Class::Operator => {
+                tracing::error!(%error, "a backend refuses requests");
+                Self::slow_down(
+                    "The storage backend is not available; try again later, and check `vaultaire info`.",
+                )
+            }
+            Class::Missing | Class::Conflict | Class::Request | Class::Corrupt => internal(&error),
         }
     }
 }

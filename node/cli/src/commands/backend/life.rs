@@ -77,6 +77,12 @@ fn summary(backend: &admin::Backend, to: admin::BackendChange, options: ChangeOp
              `vaultaire backend list` shows what remains"
         ),
         admin::BackendChange::Activate => format!("backend {name} accepts new objects again"),
+        admin::BackendChange::Lose if backend.kind != "disk" => format!(
+            "backend {name} is marked as lost: {holds} are being rebuilt from other copies or \
+             regions; `vaultaire backend losses {name}` lists objects without an intact copy. Do \
+             not delete what remains of its data. For a replacement, configure an empty bucket or \
+             prefix, and restart the nodes"
+        ),
         admin::BackendChange::Lose => format!(
             "backend {name} is marked as lost: {holds} are being rebuilt from other copies or \
              regions; `vaultaire backend losses {name}` lists objects without an intact copy. The \

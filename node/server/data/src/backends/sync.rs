@@ -207,7 +207,7 @@ impl BackendSync {
     }
 
     /// Probes the health and free space of the disks of all nodes. Cloud backends charge for each request, so they are
-    /// probed only after a failed or slow request. Later requests then need not discover the outage themselves.
+    /// probed rarely, and after a failed or slow request. Later requests then need not discover the outage themselves.
     async fn probe(&self) {
         let is_of_other_node = |one: &Arc<dyn Backend>| one.is_relayed() && one.kind().is_of_node();
         let is_doubtful = |one: &Arc<dyn Backend>| self.targets.is_doubtful(one.id());
@@ -220,7 +220,8 @@ impl BackendSync {
             let has_failed = is_doubtful(one)
                 || self.trials.has_failed_write(one.id())
                 || self.trials.is_silent(one.id());
-            is_free || has_failed || (one.is_relayed() && may_lack_node)
+            let is_due = !one.is_relayed() && self.trials.is_probe_due(one.id());
+            is_free || has_failed || is_due || (one.is_relayed() && may_lack_node)
         };
         let probes = self.registry.all().into_iter().filter(is_asked).map(|backend| async move {
             let id = backend.id();

@@ -16,6 +16,9 @@ const FAILURES_MIN: u32 = 2;
 /// test write costs a sync or a request.
 const ROUNDS_BETWEEN_WRITES: u32 = 5;
 
+/// The number of probe rounds between probes of a cloud backend that has not failed: five minutes.
+const ROUNDS_BETWEEN_CLOUD_PROBES: u32 = 150;
+
 /// The timeout of a test write.
 const WRITE_MAX: Duration = Duration::from_secs(5);
 
@@ -24,6 +27,7 @@ struct Record {
     silent: u32,
     failed_writes: u32,
     rounds: u32,
+    rounds_without_probe: u32,
     is_of_other_node: bool,
     has_lacked_identity: bool,
 }
@@ -50,7 +54,17 @@ impl Trials {
         let mut records = self.0.lock();
         let record = records.entry(backend.id()).or_default();
         record.silent = if answered { 0 } else { record.silent.saturating_add(1) };
+        record.rounds_without_probe = 0;
         record.is_of_other_node = backend.is_relayed() && backend.kind().is_of_node();
+    }
+
+    /// Counts a round in which nothing suggests a failure. Returns whether the backend is probed all the same.
+    pub fn is_probe_due(&self, id: BackendId) -> bool {
+        let mut records = self.0.lock();
+        let record = records.entry(id).or_default();
+
+        record.rounds_without_probe = record.rounds_without_probe.saturating_add(1);
+        record.rounds_without_probe >= ROUNDS_BETWEEN_CLOUD_PROBES
     }
 
     pub fn note_missing_identity(&self, id: BackendId) {
@@ -131,5 +145,15 @@ mod tests {
         trials.note_answer(&disk, false);
         trials.note_answer(&disk, false);
         assert!(trials.away().is_empty(), "this node is not away from itself");
+    }
+
+    #[test]
+    fn an_unused_backend_is_probed_at_intervals() {
+        let (trials, cloud) = (Trials::default(), Memory::new(BackendId(1), "cold"));
+        for _ in 0..2 {
+            let round = (1..=1000).find(|_| trials.is_probe_due(BackendId(1)));
+            assert_eq!(round, Some(ROUNDS_BETWEEN_CLOUD_PROBES));
+            trials.note_answer(&cloud, true);
+        }
     }
 }

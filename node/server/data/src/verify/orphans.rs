@@ -180,7 +180,10 @@ impl Verifier {
         if location.key.form != BlobForm::Pack || !seeks_objects {
             return Ok((whole, None));
         }
+
+        // A store that was rolled back has packs again whose rows are spent.
         let row = queries::blob_row(catalog, fresh, location).await?;
+        let row = row.filter(|row| row.state != BlobState::Spent);
         if row.is_some_and(|row| !matches!(row.state, BlobState::Pack(usage) if usage.is_found)) {
             return Ok((whole, None));
         }

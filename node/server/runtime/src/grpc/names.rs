@@ -145,9 +145,10 @@ pub fn backend<'rows>(name: &str, all: &'rows [BackendRow]) -> Result<&'rows Bac
         return Ok(found);
     }
     let pool: Vec<String> = listed(all).filter(|row| row.name == own).map(full_backend).collect();
-    match pool.is_empty() {
-        true => Err(StorageError::UnknownBackend { name: own.to_owned() }.into()),
-        false => Err(Error::Usage(format!(
+    match pool.as_slice() {
+        [] => Err(StorageError::UnknownBackend { name: own.to_owned() }.into()),
+        [only] => Err(Error::Usage(format!("the full name of {own} is {only}; specify that"))),
+        _ => Err(Error::Usage(format!(
             "{own} matches several backends; specify one of: {}",
             pool.join(", ")
         ))),

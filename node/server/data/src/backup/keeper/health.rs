@@ -95,7 +95,9 @@ impl BackupKeeper {
     async fn cloud_warning(&self, status: &ClusterStatus) -> Result<Option<String>, Error> {
         let catalog = self.ctx.proposer.catalog();
         let with_data = plan::backends_with_data(catalog).await?;
-        let has_data = |row: &BackendRow| plan::is_cloud(row) && with_data.contains(&row.id);
+        let has_data = |row: &BackendRow| {
+            plan::is_cloud(row) && !row.state.is_gone() && with_data.contains(&row.id)
+        };
         let all = queries::backends(catalog, Consistency::Stale).await?;
         let eligible = plan::eligible_backends(catalog).await?;
 
