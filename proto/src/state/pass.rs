@@ -13,9 +13,7 @@ use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone};
 use crate::state::context::Context;
 use crate::state::listing::merge::Listing;
 use crate::state::unsent::{self, Wanted};
-use crate::state::{
-    deletion_guard, mirror, removal_queue, rows, skipped, tombstone, upgrade, version,
-};
+use crate::state::{deletion_guard, removal_queue, rows, skipped, tombstone, upgrade, version};
 use crate::time::TimeMs;
 
 /// Versions that one command looks at.
@@ -188,7 +186,7 @@ fn queue_tombstones(
     for row in &mut page {
         // Otherwise a site that joins would serve the version until the first comparison.
         if is_mirrored {
-            mirror::removal::mirror_earlier(context, link.bucket, row);
+            tombstone::mirror_earlier(context.tables, link.bucket, row);
         }
 
         let rule = rules.iter().find(|rule| rule.selects(&row.key, &[]));

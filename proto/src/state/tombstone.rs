@@ -5,6 +5,7 @@ use std::ops::Bound;
 
 use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
+use crate::row::mirror::MirroredRemoval;
 use crate::row::tombstone::{RETENTION_MS, Removal, RemovedElsewhere, Tombstone};
 use crate::state::key::{self, Prefix};
 use crate::state::{rows, version};
@@ -38,6 +39,17 @@ pub(crate) fn delete(tables: &mut dyn Tables, bucket: BucketId, key: &ObjectKey,
     let row_key = key::tombstone(bucket, key, id);
     tables.delete(&key::expiry(former.expires_at, &row_key));
     tables.delete(&row_key);
+}
+
+/// Makes a client's deletion from before the bucket was mirrored one that other sites apply.
+pub(crate) fn mirror_earlier(tables: &mut dyn Tables, bucket: BucketId, row: &mut Tombstone) {
+    if row.mirrored.is_some() || row.removal != Removal::Erased {
+        return;
+    }
+
+    let newest = version::newest_id(tables, bucket, &row.key);
+    row.mirrored = Some(MirroredRemoval { newest, ..MirroredRemoval::default() });
+    put(tables, bucket, row);
 }
 
 /// Keeps an expired row if it is a tombstone that is still needed, and returns whether it did.

@@ -4,7 +4,7 @@
 use super::{as_queued, find, for_each_site, leads_to_site, queue_for_sites, recovery};
 use crate::command::Target;
 use crate::command::replication::RemoveReplica;
-use crate::id::{BucketId, VersionId};
+use crate::id::VersionId;
 use crate::object::guards::RetentionMode;
 use crate::object::lock_changes::{LockChange, has_unknown};
 use crate::object::lock_history::LockHistory;
@@ -169,17 +169,6 @@ fn was_uncovered(
         }
     }
     true
-}
-
-/// Makes a client's deletion from before the bucket was mirrored one that other sites apply.
-pub(crate) fn mirror_earlier(context: &mut Context<'_>, bucket: BucketId, row: &mut Tombstone) {
-    if row.mirrored.is_some() || row.removal != Removal::Erased {
-        return;
-    }
-
-    let newest = version::newest_id(context.tables, bucket, &row.key);
-    row.mirrored = Some(MirroredRemoval { newest, ..MirroredRemoval::default() });
-    tombstone::put(context.tables, bucket, row);
 }
 
 fn is_locked(version: &Version, now: TimeMs) -> bool {
