@@ -14,6 +14,8 @@ const STORES_MAX: usize = 256;
 /// No store has this name.
 const OTHERS: &str = "(other)";
 
+const DELETIONS: [&str; 3] = ["DeleteObject", "DeleteObjects", "AbortMultipartUpload"];
+
 static STORES: Mutex<BTreeMap<Role, Stores>> = Mutex::new(BTreeMap::new());
 
 /// The role in which the cluster uses an outside service.
@@ -84,6 +86,16 @@ pub fn usage() -> Vec<Usage> {
         }
     }
     all
+}
+
+/// The attempts at one store so far, except those that delete something, which providers do not bill.
+pub fn billed_requests(role: Role, name: &str) -> u64 {
+    let store = of_store(role, name);
+    let operations = store.0.lock();
+
+    let billed = operations.iter().filter(|(operation, _)| !DELETIONS.contains(operation));
+    let counts = billed.flat_map(|(_, counters)| &counters.requests);
+    counts.map(|count| count.load(Ordering::Relaxed)).sum()
 }
 
 pub(super) fn of_store(role: Role, name: &str) -> Arc<StoreCounters> {

@@ -1,5 +1,8 @@
 //! A backend wrapper that enforces a cloud backend's monthly limits on requests and bytes read. Each node
 //! counts its own usage, and saves it in the data directory. Deletions are always allowed: they lower the bill.
+//!
+//! One operation can take many requests, so the count is that of the transport. An operation that has begun is
+//! finished, even if its requests pass the limit.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -16,6 +19,7 @@ use vaultaire_storage::backend::{
 use vaultaire_storage::config::monthly::MonthlyCaps;
 use vaultaire_storage::error::Error;
 use vaultaire_storage::layer::Layer;
+use vaultaire_storage::outbound::traffic::{self, Role};
 use vaultaire_storage::space::Space;
 
 use crate::data_dir::files::{self, Readers};
@@ -27,9 +31,6 @@ const FOLDER: &str = "usage";
 /// A crash forgets fewer requests and bytes than these.
 const SAVE_EVERY_REQUESTS: u64 = 256;
 const SAVE_EVERY_BYTES: u64 = 64 * 1024 * 1024;
-
-/// Larger bodies are sent in parts of this size, each of which is a request.
-const PART_BYTES: u64 = 8 * 1024 * 1024;
 
 /// The kinds of requests that count. Deletions do not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,6 +81,8 @@ impl Usage {
 struct Counted {
     now: Usage,
     saved: Usage,
+    /// The transport's count when it was last added to `now`.
+    sent_requests: u64,
     /// Whether a save of the current counts is already scheduled.
     is_saving: bool,
 }
@@ -91,14 +94,25 @@ struct Ledger {
     counted: Mutex<Counted>,
     /// Locked while it is written, so that no older counts replace newer ones.
     file: Mutex<PathBuf>,
+    sent_requests: fn(&str) -> u64,
 }
 
 impl Ledger {
+    /// Adds the requests since the last call to the current month.
+    fn update(&self, counted: &mut Counted) {
+        let sent = (self.sent_requests)(&self.backend);
+        let new = sent.saturating_sub(std::mem::replace(&mut counted.sent_requests, sent));
+
+        counted.now.turn_to(chrono::Utc::now().format("%Y-%m").to_string());
+        counted.now.requests = counted.now.requests.saturating_add(new);
+    }
+
     /// Saves the counts. Blocks on the disk.
     fn save(&self) {
         let file = self.file.lock();
         let now = {
             let mut counted = self.counted.lock();
+            self.update(&mut counted);
             counted.is_saving = false;
             if counted.now == counted.saved {
                 return;
@@ -125,6 +139,15 @@ pub fn cap(
     caps: MonthlyCaps,
     data_dir: &Path,
 ) -> Result<Arc<dyn Backend>, NodeError> {
+    cap_by(inner, caps, data_dir, |name| traffic::billed_requests(Role::Backend, name))
+}
+
+fn cap_by(
+    inner: Arc<dyn Backend>,
+    caps: MonthlyCaps,
+    data_dir: &Path,
+    sent_requests: fn(&str) -> u64,
+) -> Result<Arc<dyn Backend>, NodeError> {
     if !caps.are_set() {
         return Ok(inner);
     }
@@ -134,26 +157,25 @@ pub fn cap(
     let backend = inner.name().to_owned();
     let file = folder.join(format!("{backend}.json"));
     let now: Usage = files::read_json(&file)?.unwrap_or_default();
-    let counted = Mutex::new(Counted { saved: now.clone(), now, is_saving: false });
-    let ledger = Arc::new(Ledger { backend, counted, file: Mutex::new(file) });
+    let sent = sent_requests(&backend);
+    let counted =
+        Mutex::new(Counted { saved: now.clone(), now, sent_requests: sent, is_saving: false });
+    let ledger = Arc::new(Ledger { backend, counted, file: Mutex::new(file), sent_requests });
     Ok(Arc::new(Capped { inner, caps, ledger }))
 }
 
 impl Capped {
-    /// Counts a request that is about to be sent, or refuses it if a cap was reached.
+    /// Refuses an operation if a cap was reached.
     fn admit(&self, operation: RequestKind) -> Result<(), Error> {
         let reached = {
             let mut counted = self.ledger.counted.lock();
-            counted.now.turn_to(chrono::Utc::now().format("%Y-%m").to_string());
+            self.count(&mut counted, 0);
             let (used, MonthlyCaps { requests, read }) = (&counted.now, self.caps);
             let read = read.filter(|_| operation == RequestKind::Read);
             match (requests, read) {
                 (Some(most), _) if used.requests >= most => format!("{most} requests"),
                 (_, Some(most)) if used.read_bytes >= most.as_u64() => format!("{most} read"),
-                _ => {
-                    self.count(&mut counted, 1, 0);
-                    return Ok(());
-                }
+                _ => return Ok(()),
             }
         };
         let why = format!("the cap of {reached} a month (`month_max`) is reached");
@@ -165,8 +187,8 @@ impl Capped {
         })
     }
 
-    fn count(&self, counted: &mut Counted, requests: u64, read_bytes: u64) {
-        counted.now.requests = counted.now.requests.saturating_add(requests);
+    fn count(&self, counted: &mut Counted, read_bytes: u64) {
+        self.ledger.update(counted);
         counted.now.read_bytes = counted.now.read_bytes.saturating_add(read_bytes);
         if counted.now.is_far_from(&counted.saved) && !counted.is_saving {
             counted.is_saving = true;
@@ -196,20 +218,14 @@ impl Layer for Capped {
         body: ByteStream,
     ) -> Result<StoredBlob, Error> {
         self.admit(RequestKind::Write)?;
-        let stored = self.inner.put(key, attributes, size_hint, body).await?;
-        // A multipart upload also has requests to create and to complete it.
-        if stored.size_bytes > PART_BYTES {
-            let parts = stored.size_bytes.div_ceil(PART_BYTES).saturating_add(1);
-            self.count(&mut self.ledger.counted.lock(), parts, 0);
-        }
-        Ok(stored)
+        self.inner.put(key, attributes, size_hint, body).await
     }
 
     async fn get(&self, key: &BackendKey, range: Option<Range<u64>>) -> Result<BlobReader, Error> {
         self.admit(RequestKind::Read)?;
         let blob = self.inner.get(key, range).await?;
         let length = blob.range.end.saturating_sub(blob.range.start);
-        self.count(&mut self.ledger.counted.lock(), 0, length);
+        self.count(&mut self.ledger.counted.lock(), length);
         Ok(blob)
     }
 
@@ -255,16 +271,12 @@ impl Layer for Capped {
         }
         self.inner.space().await
     }
-
-    /// Counted, but never refused: a backend that does not answer could be mistaken for a lost one.
-    async fn identify(&self) -> Result<(), Error> {
-        self.count(&mut self.ledger.counted.lock(), 1, 0);
-        self.inner.identify().await
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering};
+
     use bytes::Bytes;
     use bytesize::ByteSize;
     use vaultaire_proto::BackendId;
@@ -273,11 +285,14 @@ mod tests {
 
     use super::*;
 
+    static SENT: AtomicU64 = AtomicU64::new(0);
+
     #[tokio::test]
     async fn a_month_has_its_caps_and_deletions_have_none() {
         let folder = tempfile::tempdir().unwrap();
         let inner: Arc<dyn Backend> = Arc::new(Memory::new(BackendId(1), "far"));
-        let open = |caps| cap(Arc::clone(&inner), caps, folder.path()).unwrap();
+        let sent: fn(&str) -> u64 = |_| SENT.load(Ordering::Relaxed);
+        let open = |caps| cap_by(Arc::clone(&inner), caps, folder.path(), sent).unwrap();
         let caps = MonthlyCaps { requests: Some(4), read: Some(ByteSize::b(5)) };
         let backend = open(caps);
         let key = BackendKey::parse("w/1").unwrap();
@@ -289,10 +304,11 @@ mod tests {
         backend.get(&key, None).await.unwrap();
         let refused = backend.get(&key, None).await.unwrap_err();
         assert!(std::error::Error::source(&refused).unwrap().to_string().contains("5 B read"));
-        backend.head(&key).await.unwrap();
+        SENT.fetch_add(3, Ordering::Relaxed);
         drop(backend);
         let backend = open(caps);
         backend.head(&key).await.unwrap();
+        SENT.fetch_add(1, Ordering::Relaxed);
         let refused = backend.head(&key).await.unwrap_err();
         assert!(std::error::Error::source(&refused).unwrap().to_string().contains("4 requests"));
         assert!(put(&backend, &BackendKey::parse("w/2").unwrap()).await.is_err());

@@ -342,6 +342,25 @@ async fn a_write_survives_a_lost_response_and_never_claims_another_blob() {
     assert_eq!(fake.objects.lock()["p/executed"], "x");
 }
 
+#[tokio::test]
+async fn an_encrypted_part_of_the_usual_size_is_one_request() {
+    let fake = Arc::new(FakeEndpoint::default());
+    let cloud = fresh(&fake).await;
+
+    for (size_bytes, uploads) in [(8 * MIB + 4096, 0), (9 * MIB, 2)] {
+        // The length of a compressed body is not known, only that of its content.
+        let attributes =
+            BlobAttributes { size_bytes: Some(size_bytes - 4096), ..Default::default() };
+        for size_hint in [None, Some(size_bytes)] {
+            let body = one_chunk_stream(Bytes::from(vec![7; size_bytes as usize]));
+            let name = key(&format!("{size_bytes}-{}", size_hint.is_some()));
+            let stored = cloud.put(&name, &attributes, size_hint, body).await;
+            assert_eq!(stored.unwrap().size_bytes, size_bytes);
+        }
+        assert_eq!(fake.uploads_begun.load(Ordering::SeqCst), uploads);
+    }
+}
+
 /// Lets an operation fail under status 200, more often than it is retried.
 fn fail(fake: &FakeEndpoint, operation: &'static str, code: &'static str) {
     *fake.late_errors.lock() = vec![(operation, code); 10];

@@ -28,9 +28,12 @@ use crate::outbound::retry::{Idempotency, RetryPolicy};
 use crate::pack;
 use crate::pipeline::checksum::crc64nvme_of;
 
-/// Bodies up to this size are one request, larger ones have parts of at least this size. Some
-/// stores require equal parts.
+/// Multipart uploads have parts of at least this size. Some stores require equal parts.
 const PART_BYTES: u64 = 8 * 1024 * 1024;
+
+/// Bodies up to this size are one request. Each part of a client's upload is a blob, and encryption makes a part of the
+/// AWS SDKs' default size a little larger than ours.
+const WHOLE_BYTES_MAX: u64 = stored_bytes_max(PART_BYTES);
 
 /// The most parts that S3 accepts.
 const PARTS_MAX: u64 = 10_000;
@@ -49,14 +52,23 @@ pub async fn put(
     let length = ExpectedLength { key, expected_bytes: size_hint };
     let part_bytes = part_bytes(size_hint);
     let mut parts = PartCutter::of(body);
-    // A whole part, so that a multipart upload need not reserve more while it holds these bytes.
     let bound = size_hint.or(attributes.size_bytes.map(stored_bytes_max));
-    let room = cloud.budget.reserve(bound.map_or(part_bytes, |size| size.min(part_bytes))).await?;
     // With its table and labels, a full pack exceeds one part. It is in memory already, and is priced as
     // one request.
     let is_pack = key.as_str().ends_with(PACK_ENDING);
-    let whole_bytes_max = if is_pack { pack::index::STORED_BYTES_MAX } else { PART_BYTES };
-    let first = parts.next(size_hint.map_or(PART_BYTES, |size| size.min(whole_bytes_max))).await?;
+    let whole_bytes_max = if is_pack { pack::index::STORED_BYTES_MAX } else { WHOLE_BYTES_MAX };
+    let whole_bytes = bound.filter(|size| *size <= whole_bytes_max);
+
+    // A whole part, so that a multipart upload need not reserve more while it holds these bytes.
+    let held_bytes = whole_bytes.map_or(part_bytes, |size| size.min(WHOLE_BYTES_MAX));
+    let room = cloud.budget.reserve(bound.map_or(held_bytes, |size| size.min(held_bytes))).await?;
+
+    let first_bytes = match (size_hint, whole_bytes) {
+        (Some(_), Some(size)) => size,
+        (None, Some(size)) => size.max(PART_BYTES),
+        (_, None) => PART_BYTES,
+    };
+    let first = parts.next(first_bytes).await?;
     if first.is_last {
         length.check(parts.received_bytes)?;
         let attributes = attributes.with_checksum(|| crc64nvme_of(&first.chunks));
@@ -82,7 +94,7 @@ pub async fn put(
 
 /// The length of a compressed body is unknown until its end. Compression and encryption together
 /// add less than this to the client's bytes.
-fn stored_bytes_max(content_bytes: u64) -> u64 {
+const fn stored_bytes_max(content_bytes: u64) -> u64 {
     content_bytes.saturating_add(content_bytes / 64 + 1024)
 }
 
