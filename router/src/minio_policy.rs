@@ -13,6 +13,7 @@ pub mod merged;
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use vaultaire_proto::policy::actions::{OPERATE, VIEW};
 use vaultaire_proto::policy::{NO_PERMISSIONS, Policy};
 
 use self::actions::{Actions, Target};
@@ -116,7 +117,11 @@ pub fn full_access(owner: &str) -> String {
 }
 
 pub fn no_access() -> String {
-    document(&[json!({ "Effect": "Deny", "Action": "s3:*", "Resource": "*" })])
+    document(&[json!({ "Effect": "Deny", "Action": "s3:*", "Resource": "*" }), no_administration()])
+}
+
+fn no_administration() -> Value {
+    json!({ "Effect": "Deny", "Action": [OPERATE, VIEW], "Resource": "*" })
 }
 
 fn statements_of(stored: &str) -> Vec<Value> {

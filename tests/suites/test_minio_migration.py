@@ -84,14 +84,21 @@ def command(job, store, *words):
 
 
 def migration(job, minio, store):
-    """Exports MinIO's identities, and returns a function that runs one step."""
-    minio.run("admin cluster iam export m")
+    """Returns a function that runs one step."""
     secret = minio.folder / "secret"
     secret.write_text(SECRET)
     source = [f"http://{minio.address}", "--access-key", ROOT_USER, "--secret-key-file", secret, "--import-root-key"]
     files = ["--iam-export", minio.folder / "m-iam-info.zip", "--source-drive", minio.folder / "data"]
 
-    return lambda *options: command(job, store, "migrate", *source, *files, *options)
+    def migrate(*options, codes=(0,), is_export_new=False):
+        if is_export_new or not files[1].exists():
+            files[1].unlink(missing_ok=True)
+            minio.run("admin cluster iam export m")
+
+        words = ["migrate", *source, *files, *options, "--data-dir", store.folder / "data"]
+        return job.run(job.server, *words, allowed_codes=codes).output
+
+    return migrate
 
 
 def register(job, store, webhook):
@@ -220,6 +227,50 @@ def test_withdrawn_access_of_migrated_users_stays_withdrawn(job, start, minio):
     assert withdrawn == {f"{key} get_object uploads" for key in ("ann", "eve", "new")} | PUBLIC
     migrate("--cut-over", "--accept-outdated-identities")
     assert access(store, clients[store]) == withdrawn
+
+
+def test_changes_at_both_servers_grant_no_more_than_either_has_left(job, start, minio):
+    store = start("vaultaire", MINIO_ROOT_USER="operator")
+    clients = {server: {key: server.s3(key) for key in ("ann", "bob", "eve", "new")} for server in (minio, store)}
+    for line in BEFORE.strip().splitlines():
+        minio.run(line)
+    migrate = migration(job, minio, store)
+    migrate()
+
+    def here(line):
+        ended = store.mc(line, key="operator")
+        assert ended.returncode == 0, ended.stdout
+
+    def both(line):
+        minio.run(line)
+        here(line)
+
+    def assert_imported():
+        migrate(is_export_new=True)
+        assert access(store, clients[store]) == access(minio, clients[minio])
+
+    both("anonymous set download m/reports")
+    both("admin policy attach m readwrite --user ann")
+    both("admin group add m team bob")
+    assert_imported()
+
+    minio.run("admin policy detach m readwrite --user ann")
+    minio.run("admin policy create m old read.json")
+    minio.run("admin group remove m team bob eve")
+    minio.run("admin group remove m team")
+    assert_imported()
+
+    both(f"admin user add m new {SECRET}")
+    both("admin policy attach m old --user new")
+    both("admin group add m team new")
+    assert access(store, clients[store]) == access(minio, clients[minio])
+
+    both("admin policy attach m readwrite --user bob")
+    here("admin policy detach m readwrite --user bob")
+    assert "user bob was changed in the cluster" in migrate(codes=(1,), is_export_new=True)
+
+    here("admin policy attach m consoleAdmin --user ann")
+    assert store.mc("admin user list m", key="ann").returncode == 0
 
 
 def write_until(s3, is_done):

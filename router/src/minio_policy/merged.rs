@@ -3,10 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use vaultaire_proto::policy::NO_PERMISSIONS;
 
 const MARK: &str = "minio-policy:";
+
+/// The `Sid` of a statement without effect, which keeps a policy changed for the migration after a change is undone.
+const CHANGED: &str = "changed-in-the-cluster";
 
 /// A stored policy that a migration has written, and that may have been changed since.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,8 +44,33 @@ impl MergedPolicy {
 
     /// Whether some statement has an effect and names no source, as after the migration of an earlier release.
     pub fn has_unnamed_statements(&self) -> bool {
-        let without_effect = super::statements_of(NO_PERMISSIONS);
-        self.statements.iter().any(|one| source_of(one).is_none() && !without_effect.contains(one))
+        self.effective().any(|statement| source_of(statement).is_none())
+    }
+
+    fn effective(&self) -> impl Iterator<Item = &Value> {
+        let without_effect = [no_effect(), change_mark()];
+        self.statements.iter().filter(move |statement| !without_effect.contains(statement))
+    }
+
+    pub fn mark_changed(&mut self) {
+        self.statements.push(change_mark());
+    }
+
+    /// Whether both have the same statements, apart from the limit to the buckets of this owner.
+    pub fn is_equivalent(&self, other: &Self, owner: &str) -> bool {
+        let unlimited = |policy: &Self| {
+            BTreeSet::from_iter(policy.effective().map(|one| without_limit(one, owner)))
+        };
+        unlimited(self) == unlimited(other)
+    }
+
+    pub fn contains(&self, name: &str, wanted: &Value) -> bool {
+        let mut of_policy = self.statements.iter().filter(|one| source_of(one) == Some(name));
+        of_policy.any(|one| ["Effect", "Action"].iter().all(|part| one[part] == wanted[part]))
+    }
+
+    pub fn remove_allows(&mut self) {
+        self.statements.retain(|statement| statement["Effect"] == "Deny");
     }
 
     pub fn remove(&mut self, name: &str) {
@@ -62,6 +90,35 @@ impl MergedPolicy {
         }
         policy.to_string()
     }
+}
+
+fn no_effect() -> Value {
+    super::parse(NO_PERMISSIONS)["Statement"][0].take()
+}
+
+fn change_mark() -> Value {
+    let mut statement = no_effect();
+    statement["Sid"] = CHANGED.into();
+    statement
+}
+
+/// A statement as text that depends neither on its position nor on the limit to an owner's buckets.
+fn without_limit(statement: &Value, owner: &str) -> String {
+    let mut conditions = BTreeSet::new();
+    for (operator, keys) in statement["Condition"].as_object().into_iter().flatten() {
+        let keys = keys.as_object().into_iter().flatten();
+        let is_limit = |key: &str, values: &Value| {
+            operator == "StringEquals" && key == super::OWNER_GROUP && *values == json!([owner])
+        };
+
+        let others = keys.filter(|(key, values)| !is_limit(key, values));
+        conditions.extend(others.map(|(key, values)| json!([operator, key, values]).to_string()));
+    }
+
+    let mut plain = statement.clone();
+    plain["Sid"] = json!(source_of(statement));
+    plain["Condition"] = json!(conditions);
+    plain.to_string()
 }
 
 fn source_of(statement: &Value) -> Option<&str> {

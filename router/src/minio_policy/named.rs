@@ -9,12 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use vaultaire_proto::policy::NO_PERMISSIONS;
-use vaultaire_proto::policy::actions::{OPERATE, VIEW};
+use vaultaire_proto::policy::actions::OPERATE;
 
 use super::{Subject, parse, statements_of};
 
 const GROUP_PREFIX: &str = "policy+";
 const DOCUMENT_MARK: &str = "minio:";
+const IMPORT_MARK: &str = "imported-for:";
 const GROUP_MARK: &str = "minio-group:";
 
 pub const OF_USERS: Subject<'static> = Subject::User { owner: None };
@@ -64,12 +65,35 @@ pub fn statements(document: &Value, subject: Subject<'_>) -> Result<Vec<Value>, 
         return Err(omission);
     }
 
+    translated.statements.extend(administrative_statements(document));
+    Ok(translated.statements)
+}
+
+pub fn administrative_statements(document: &Value) -> Vec<Value> {
     let written = match &document["Statement"] {
         Value::Array(statements) => statements.as_slice(),
         one => std::slice::from_ref(one),
     };
-    translated.statements.extend(written.iter().filter_map(administration));
-    Ok(translated.statements)
+    written.iter().filter_map(administration).collect()
+}
+
+/// The stored policy as a migration imports it. Until somebody replaces it, later imports keep it up to date.
+pub fn imported(stored: &str, owner: &str) -> String {
+    let mut policy = parse(stored);
+    let id = policy["Id"].as_str().unwrap_or_default();
+
+    policy["Id"] = format!("{IMPORT_MARK}{owner}:{id}").into();
+    policy.to_string()
+}
+
+pub fn has_import_mark(stored: &str) -> bool {
+    parse(stored)["Id"].as_str().is_some_and(|id| id.starts_with(IMPORT_MARK))
+}
+
+/// Whether the policy is still as the migration of this owner has imported it.
+pub fn is_imported(stored: &str, owner: &str) -> bool {
+    let written = translate(&original(stored, OF_USERS), OF_USERS);
+    written.is_ok_and(|written| parse(&imported(&written, owner)) == parse(stored))
 }
 
 /// The cluster does not divide administration into actions. So only an Allow of all grants it, and a Deny of any
@@ -82,8 +106,7 @@ fn administration(statement: &Value) -> Option<Value> {
 
     if statement["Effect"] == "Deny" {
         let is_of_s3 = !actions.is_empty() && actions.iter().all(|one| one.starts_with("s3:"));
-        let deny = json!({ "Effect": "Deny", "Action": [OPERATE, VIEW], "Resource": "*" });
-        return (!is_of_s3).then_some(deny);
+        return (!is_of_s3).then(super::no_administration);
     }
 
     let allows_all = actions.contains(&"admin:*") && statement["Condition"].is_null();
@@ -93,10 +116,13 @@ fn administration(statement: &Value) -> Option<Value> {
 /// The document as it was written, or the stored policy if that was changed in another way.
 pub fn original(stored: &str, subject: Subject<'_>) -> Value {
     let policy = parse(stored);
-    let written = policy["Id"].as_str().and_then(|id| id.strip_prefix(DOCUMENT_MARK)).map(parse);
+    let id = policy["Id"].as_str().unwrap_or_default();
+    let of_import = id.strip_prefix(IMPORT_MARK).and_then(|rest| rest.split_once(':'));
+    let written = of_import.map_or(id, |(_, id)| id).strip_prefix(DOCUMENT_MARK).map(parse);
 
-    let is_in_effect =
-        |written: &Value| translate(written, subject).is_ok_and(|text| parse(&text) == policy);
+    let is_in_effect = |written: &Value| {
+        translate(written, subject).is_ok_and(|text| statements_of(&text) == statements_of(stored))
+    };
     written.filter(is_in_effect).unwrap_or(policy)
 }
 
@@ -122,8 +148,6 @@ impl GroupSettings {
 
         if self.is_disabled {
             statements = statements_of(&super::no_access());
-            statements
-                .push(json!({ "Effect": "Deny", "Action": [OPERATE, VIEW], "Resource": "*" }));
         }
         with_id(&statements, format!("{GROUP_MARK}{}", json!(self)))
     }

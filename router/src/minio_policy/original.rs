@@ -31,6 +31,21 @@ pub fn in_bucket_policy(bucket: &str, policy: &str) -> Option<String> {
     (document(&translated.statements) == document(statements)).then(|| original.to_owned())
 }
 
+/// Whether a client sends the document back that it has read, as a script that runs again does.
+pub fn is_unchanged(bucket: &str, policy: &str, sent: &str) -> bool {
+    let read = |text: &str| serde_json::from_str(text).ok().map(sorted);
+    let original = in_bucket_policy(bucket, policy).and_then(|text| read(&text));
+    let (Some(original), Some(sent)) = (original, read(sent)) else { return false };
+
+    // mc also regroups the statements. A Deny must be the same as written, since a translation can narrow it.
+    let allowed = |policy: &Value| {
+        let translated = translate(policy, Subject::Anonymous { bucket }).ok()?;
+        let has_deny = policy["Statement"].as_array()?.iter().any(|one| one["Effect"] != "Allow");
+        (translated.notes.is_empty() && !has_deny).then(|| document(&translated.statements))
+    };
+    original == sent || allowed(&sent).is_some_and(|sent| Some(sent) == allowed(&original))
+}
+
 /// Whether a bucket policy has a translated Allow without its original, which `mc anonymous` would leave in place.
 pub fn is_missing(bucket: &str, policy: &str) -> bool {
     let parsed: Value = serde_json::from_str(policy).unwrap_or_default();

@@ -34,7 +34,10 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             let bytes = xml::bytes(ctx, &mut call).await?;
             let text = String::from_utf8_lossy(&bytes).into_owned();
             check(ctx, &bucket, &text).await?;
-            text
+
+            // Taken as written, a migrated policy would begin to apply to signed requests.
+            let stored = rules::extras(ctx, bucket.id).await?.policy;
+            if original::is_unchanged(bucket.name.as_str(), &stored, &text) { stored } else { text }
         }
         S3Operation::DeleteBucketPolicy => String::new(),
         _ => return read(ctx, &call, &bucket, rules::extras(ctx, bucket.id).await?),

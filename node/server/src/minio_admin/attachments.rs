@@ -35,7 +35,8 @@ enum Holder {
 pub async fn attach(caller: &Caller) -> Answer {
     let Request { policies, user, group } = caller.encrypted_body().await?;
     let groups = Groups::read(caller).await?;
-    let holder = Holder::find(caller, &groups, &user, &group).await?;
+    let mut holder = Holder::find(caller, &groups, &user, &group).await?;
+    holder.forget_incomplete_copies(&groups, &policies);
 
     let former = holder.policies();
     let attached = &policies - &former;
@@ -179,6 +180,19 @@ impl Holder {
         }
     }
 
+    /// A migration grants no administrative permissions, so such a policy is not in effect until it is attached again.
+    fn forget_incomplete_copies(&mut self, groups: &Groups, names: &Names) {
+        let (Self::User { own, .. } | Self::MigratedGroup(own)) = self else { return };
+
+        for name in names & &own.policy.names() {
+            let document = policies::document(groups, &name).unwrap_or_default();
+            let statements = named::administrative_statements(&document);
+            if !statements.iter().all(|statement| own.policy.contains(&name, statement)) {
+                own.remove(&name);
+            }
+        }
+    }
+
     fn is_migrated(&self) -> bool {
         self.own_policy().is_some_and(|own| own.owner().is_some())
     }
@@ -198,26 +212,31 @@ impl Holder {
     async fn set(self, caller: &Caller, mut groups: Groups, policies: Names) -> Result<(), Error> {
         match self {
             Self::User { user, mut own } => {
-                let copied = own.policy.names();
-                let joined = &policies - &copied;
-                for name in &joined {
-                    policies::ensure_stored(caller, &mut groups, name).await?;
-                }
-
+                let joined = BTreeSet::from_iter(
+                    user.groups
+                        .iter()
+                        .filter_map(|group| named::policy_of(group))
+                        .map(str::to_owned),
+                );
                 let mut wanted = user.groups.clone();
                 wanted.retain(|group| {
                     named::policy_of(group).is_none_or(|one| policies.contains(one))
                 });
-                let added = joined.iter().map(|name| named::group_of(name));
-                wanted.extend(added.filter(|group| !user.groups.contains(group)));
 
-                (&copied - &policies).iter().for_each(|name| own.policy.remove(name));
+                if own.owner().is_some() {
+                    set_copies(&mut own, &groups, &(&policies - &joined))?;
+                } else {
+                    let copied = own.policy.names();
+                    (&copied - &policies).iter().for_each(|name| own.remove(name));
+
+                    for name in &(&(&policies - &joined) - &copied) {
+                        policies::ensure_stored(caller, &mut groups, name).await?;
+                        wanted.push(named::group_of(name));
+                    }
+                }
+
                 own.store(caller).await?;
-
-                // Storing its own policy has given the user a new revision.
-                let current = users::get(caller, users::name_of(&user.name)).await?;
-                let is_as_read = current.groups == user.groups;
-                users::set_groups(caller, if is_as_read { current } else { *user }, wanted).await
+                users::set_groups(caller, migrated::reread(caller, *user).await?, wanted).await
             }
             Self::Group { name, settings } => {
                 for name in &policies {
@@ -226,16 +245,20 @@ impl Holder {
                 groups.configure(caller, &name, &GroupSettings { policies, ..settings }).await
             }
             Self::MigratedGroup(mut own) => {
-                let copied = own.policy.names();
-                (&copied - &policies).iter().for_each(|name| own.policy.remove(name));
-
-                for name in &(&policies - &copied) {
-                    own.copy(name, &policies::document(&groups, name)?)?;
-                }
+                set_copies(&mut own, &groups, &policies)?;
                 own.store(caller).await
             }
         }
     }
+}
+
+fn set_copies(own: &mut OwnPolicy, groups: &Groups, wanted: &Names) -> Result<(), Error> {
+    let copied = own.policy.names();
+    (&copied - wanted).iter().for_each(|name| own.remove(name));
+
+    (wanted - &copied)
+        .iter()
+        .try_for_each(|name| own.copy(name, &policies::document(groups, name)?))
 }
 
 /// `mc` takes this code for a success, so that scripts can run again.

@@ -10,7 +10,7 @@ use vaultaire_router::minio_policy::named::{self, GroupSettings};
 use vaultaire_runtime::admin;
 
 use super::caller::{Answer, Caller, done, invalid, is_disabled, missing, plain, status_name};
-use super::migrated::OwnPolicy;
+use super::migrated::{self, OwnPolicy};
 use super::users;
 
 /// All groups of the cluster, including those of named policies.
@@ -138,12 +138,17 @@ pub async fn update_members(caller: &Caller) -> Answer {
         caller.ask(admin::DeleteUserGroupRequest { name: group }).await?;
         return done();
     }
-    for user in users.into_values() {
+    for mut user in users.into_values() {
         let mut wanted = user.groups.clone();
         if is_remove {
             wanted.retain(|name| *name != group);
         } else if !wanted.contains(&group) {
             wanted.push(group.clone());
+        }
+
+        let is_migrated = groups.own_policy(&group)?.owner().is_some();
+        if is_migrated && wanted != user.groups {
+            user = migrated::mark_changed(caller, user).await?;
         }
         users::set_groups(caller, user, wanted).await?;
     }

@@ -1,5 +1,6 @@
 //! The users and groups that a migration has imported. Each has its own copy of the statements of its named policies,
-//! which hold only in the buckets of that migration.
+//! so that a later import can compare them with the source's. An imported copy holds only in the buckets of that
+//! migration. One that `mc admin` has changed or added holds in all.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,7 @@ use vaultaire_identity::users::marks;
 use vaultaire_proto::policy::Policy;
 use vaultaire_router::error::Error;
 use vaultaire_router::minio_policy::merged::MergedPolicy;
-use vaultaire_router::minio_policy::{Subject, named};
+use vaultaire_router::minio_policy::named::{self, OF_USERS};
 use vaultaire_runtime::admin;
 
 use super::caller::{Caller, invalid};
@@ -58,14 +59,23 @@ impl OwnPolicy {
         let owner = self.owner().ok_or_else(|| {
             refused("its own policy has lost the Id that names its migration".to_owned())
         })?;
-        let statements = named::statements(document, Subject::User { owner: Some(owner) });
+        let statements = named::statements(document, OF_USERS);
 
         let mut policy = self.policy.clone();
         policy.set(name, &statements.map_err(refused)?);
-        Policy::parse_of_user(&policy.text()).map_err(|error| refused(error.to_string()))?;
+        if policy.is_equivalent(&self.policy, owner) {
+            return Ok(());
+        }
 
+        policy.mark_changed();
+        Policy::parse_of_user(&policy.text()).map_err(|error| refused(error.to_string()))?;
         self.policy = policy;
         Ok(())
+    }
+
+    pub fn remove(&mut self, name: &str) {
+        self.policy.remove(name);
+        self.policy.mark_changed();
     }
 
     pub async fn store(self, caller: &Caller) -> Result<(), Error> {
@@ -103,6 +113,25 @@ pub async fn of_users(
         policies.insert(name.clone(), OwnPolicy::of_user(caller, user).await?);
     }
     Ok(policies)
+}
+
+/// Records that the migrated groups of a user change, so that no later import undoes that. Returns the user with its
+/// new revision.
+pub async fn mark_changed(caller: &Caller, user: admin::User) -> Result<admin::User, Error> {
+    let mut own = OwnPolicy::of_user(caller, &user).await?;
+    if own.owner().is_none() {
+        return Ok(user);
+    }
+
+    own.policy.mark_changed();
+    own.store(caller).await?;
+    reread(caller, user).await
+}
+
+/// The user with the revision that a change of its policy has given it, unless its groups have changed meanwhile.
+pub async fn reread(caller: &Caller, user: admin::User) -> Result<admin::User, Error> {
+    let current = caller.ask(admin::GetUserRequest { user: user.name.clone() }).await?.user;
+    Ok(current.filter(|current| current.groups == user.groups).unwrap_or(user))
 }
 
 /// Gives each of these policies the new statements of a named policy, without storing them.

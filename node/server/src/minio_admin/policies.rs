@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use vaultaire_identity::users::marks;
 use vaultaire_router::error::Error;
 use vaultaire_router::minio_policy::named::{self, GroupSettings, OF_USERS};
 use vaultaire_runtime::admin;
@@ -20,11 +21,16 @@ pub async fn add(caller: &Caller) -> Answer {
 
     // A policy that is too long for one of its groups must not take effect for the others only.
     let mut groups = Groups::read(caller).await?;
-    groups.policies.insert(named::group_of(name), policy.clone());
+    let former = groups.policies.insert(named::group_of(name), policy.clone());
     groups.check_copies()?;
     let mut copies = migrated_copies(caller, &groups, name).await?;
     migrated::replace(&mut copies, name, &document)?;
 
+    // A script that runs again must not keep a later import from updating the policy.
+    let is_kept = |former: &String| {
+        named::has_import_mark(former) && marks::have_same_statements(former, &policy)
+    };
+    let policy = former.filter(is_kept).unwrap_or(policy);
     let group = Some(admin::UserGroup { name: named::group_of(name), policy });
     caller.ask(admin::PutUserGroupRequest { group }).await?;
 

@@ -83,6 +83,12 @@ async fn refuse_takeover(
     let why = match (user, key) {
         _ if name == caller.call.access_key => "is the access key of this request",
         (Some(user), _) if is_protected(caller, user).await? => PROTECTED,
+        // A migration leaves a user like this if MinIO has removed it. It still has its policies and other keys.
+        (Some(_), Some(key)) if key.is_inactive => {
+            return Err(invalid(format!(
+                "the access key of {name} is deactivated; to reuse the name, first remove the user"
+            )));
+        }
         (Some(user), Some(key)) if key.user == user.name => return Ok(()),
         (_, Some(_)) => "is an access key of another user",
         (None, None) => return Ok(()),

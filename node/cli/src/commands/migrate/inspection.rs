@@ -290,6 +290,14 @@ impl BucketPlan {
             ));
         }
 
+        if !self.settings.policy.is_empty() && (self.settings.encrypts || inventory.has_encrypted) {
+            self.notes.push(
+                "after the cutover, objects that use SSE-KMS cannot be read anonymously, whatever the \
+                 policy says; before it, copy public ones onto themselves with SSE-S3"
+                    .to_owned(),
+            );
+        }
+
         // After the cutover, a blocker would only keep the other objects from moving.
         let can_stop = self.is_before_cutover();
         if inventory.unreadable.count > 0 {

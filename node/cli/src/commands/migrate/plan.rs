@@ -33,8 +33,8 @@ const DIFFERENCES_FROM_MINIO: [&str; 2] = [
 
 const LIMITS_BEFORE_CUTOVER: &str = "a bucket that is created through the cluster does not exist at \
     the source, so its applications cannot switch back. Until the cutover, bucket settings such as \
-    versioning and lifecycle rules must be changed at the source, and a form's file of more than 1 MiB \
-    must be its last field";
+    versioning and lifecycle rules must be changed at the source, a form's file of more than 1 MiB \
+    must be its last field, and the source reports a form's upload as ObjectCreated:Put";
 
 const ACCEPT_OUTDATED: &str = "--accept-outdated-identities";
 

@@ -63,7 +63,7 @@ pub(super) fn have_same_mark(one: &str, other: &str) -> bool {
     id_of(one) == id_of(other)
 }
 
-pub(super) fn have_same_statements(one: &str, other: &str) -> bool {
+pub fn have_same_statements(one: &str, other: &str) -> bool {
     member(one, "Statement") == member(other, "Statement")
 }
 

@@ -59,7 +59,8 @@ pub fn translate(
     }
     translator.notes.insert(format!(
         "user {} stands for MinIO's root user, and has its service accounts. Imported policies reach \
-         only the buckets of that user and of the imported users, not those that others create",
+         only the buckets of that user and of the imported users, not those that others create, \
+         unless `vaultaire user groups` adds their owner to the group of that name",
         source.owner
     ));
     if args.import_root_key {
@@ -134,6 +135,7 @@ impl Translator<'_> {
 
             let group = named::group_of(name);
             let stored = named::translate(document, named::OF_USERS).and_then(|stored| {
+                let stored = named::imported(&stored, self.owner);
                 check_group(&group).map_err(|error| error.to_string())?;
                 let parsed = Policy::parse_of_user(&stored).and_then(|read| read.check_new(true));
                 parsed.map(|()| stored).map_err(|error| error.to_string())
@@ -277,8 +279,11 @@ impl Translator<'_> {
             let what = format!("policy {name:?}");
             match export.policies.get(name) {
                 Some(document) => {
-                    statements
-                        .extend(merged::marked(name, &self.statements(&what, document, subject)));
+                    let mut translated = self.statements(&what, document, subject);
+                    let administrative = named::administrative_statements(document).into_iter();
+                    translated.extend(administrative.filter(|one| one["Effect"] == "Deny"));
+
+                    statements.extend(merged::marked(name, &translated));
                 }
                 None => {
                     self.notes.insert(format!("{what} is attached, but does not exist at MinIO"));

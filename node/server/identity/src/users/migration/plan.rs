@@ -12,6 +12,8 @@ use vaultaire_proto::TimeMs;
 use vaultaire_proto::policy::Policy;
 use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::identity::KeyLimits;
+use vaultaire_router::minio_policy::merged::MergedPolicy;
+use vaultaire_router::minio_policy::named;
 use vaultaire_runtime::admin::{MigrateIdentitiesRequest, MigratedKey, MigratedUser, UserGroup};
 
 use crate::users::export::{Identities, KeyPermissions, Times, UserPermissions};
@@ -80,6 +82,7 @@ impl Plan {
         }
 
         planner.removals();
+        planner.removed_groups();
         planner.former_root_keys();
         request.groups.iter().for_each(|group| planner.group(group));
         request.named_policies.iter().for_each(|policy| planner.named_policy(policy));
@@ -166,6 +169,31 @@ impl Planner<'_> {
         }
     }
 
+    /// A group that the source no longer has must grant nothing to those who join it later.
+    fn removed_groups(&mut self) {
+        let (request, here) = (self.request, self.here);
+        for (name, current) in &here.groups {
+            let is_wanted = request.groups.iter().any(|group| group.name == *name);
+            if is_wanted || !marks::is_marked(&request.owner, current) {
+                continue;
+            }
+
+            let mut emptied = MergedPolicy::read(current);
+            emptied.remove_allows();
+            let policy = marks::marked(&request.owner, &emptied.text(), &[]);
+            if policy == *current {
+                continue;
+            }
+
+            if request.overwrite || marks::is_intact(&request.owner, current, &[]) {
+                self.changed_groups.insert(name.clone());
+                self.set_group(Phase::Change, name.clone(), policy);
+            } else {
+                self.keep(&format!("group {name}, which the source has removed,"), "changed");
+            }
+        }
+    }
+
     /// An export does not show whether the source still accepts an imported root key.
     fn former_root_keys(&mut self) {
         let (request, here) = (self.request, self.here);
@@ -209,7 +237,10 @@ impl Planner<'_> {
 
         if !self.is_migrated_group(&name) {
             self.collision(&subject);
-        } else if request.overwrite || marks::is_intact(&request.owner, current, &[]) {
+        } else if request.overwrite
+            || marks::is_intact(&request.owner, current, &[])
+            || self.has_same_change(current, &policy)
+        {
             self.changed_groups.insert(name.clone());
             self.set_group(Phase::Change, name, policy);
         } else if marks::have_same_mark(current, &policy) {
@@ -219,7 +250,7 @@ impl Planner<'_> {
         }
     }
 
-    /// Such a group has no members until somebody attaches its policy. One that exists is the cluster's own.
+    /// Such a group has no members until somebody attaches its policy. One that was changed here stays.
     fn named_policy(&mut self, UserGroup { name, policy }: &UserGroup) {
         let subject = format!("group {name}");
         match self.here.groups.get(name) {
@@ -231,6 +262,10 @@ impl Planner<'_> {
                 self.set_group(Phase::Change, name.clone(), policy.clone());
             }
             Some(current) if marks::have_same_statements(current, policy) => {}
+            Some(current) if named::is_imported(current, &self.request.owner) => {
+                self.check_policy(&subject, policy);
+                self.set_group(Phase::Change, name.clone(), policy.clone());
+            }
             Some(_) => self.notes.push(format!(
                 "{subject} differs from the source's policy of that name, and stays so; before you \
                  attach that policy, set it with `mc admin policy create`"
@@ -391,7 +426,8 @@ impl Planner<'_> {
             of_groups.count() + usize::from(self.users_of_replaced_keys.contains(name));
 
         let is_changed_here = self.is_migrated_user(name)
-            && !marks::is_intact(&request.owner, &current.policy, &migrated);
+            && !marks::is_intact(&request.owner, &current.policy, &migrated)
+            && !(migrated == groups && self.has_same_change(&current.policy, &policy));
         if is_changed_here && !request.overwrite {
             if marks::have_same_mark(&current.policy, &policy) && indirect_changes <= 1 {
                 self.keep(&subject, "changed");
@@ -456,6 +492,15 @@ impl Planner<'_> {
 
         let secret_key = Secret::new(key.secret_key.as_str());
         (Credentials { access_key: key.access_key.clone(), secret_key }, Box::new(row))
+    }
+
+    /// Whether the source has changed since the last import, and in the same way as the cluster.
+    fn has_same_change(&self, current: &str, wanted: &str) -> bool {
+        let owner = &self.request.owner;
+
+        marks::is_marked(owner, current)
+            && !marks::have_same_mark(current, wanted)
+            && MergedPolicy::read(current).is_equivalent(&MergedPolicy::read(wanted), owner)
     }
 
     /// Without one of its groups, a user could escape a Deny.
