@@ -128,6 +128,7 @@ choice!(
         Digest { range },
         ListSlots { range, slots },
         Recheck { bucket, versions, repairs },
+        Unknown { bucket, versions },
     },
 );
 embedded!(SiteRequest);

@@ -18,8 +18,8 @@ pub struct SiteCall {
     pub request: SiteRequest,
 }
 
-/// The first three are signed with a site token, `List`, `Deletions` and `Current` with either, and the
-/// others with the key of a site.
+/// The first three are signed with a site token, `List`, `Deletions`, `Current` and `Unknown` with either, and
+/// the others with the key of a site.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SiteRequest {
     /// A page of all entries.
@@ -76,6 +76,11 @@ pub enum SiteRequest {
     Current {
         bucket: String,
         keys: Vec<ObjectKey>,
+    },
+    /// Those of some versions that the site neither has nor remembers to have deleted.
+    Unknown {
+        bucket: String,
+        versions: Vec<DatedVersion>,
     },
     /// Asks what mirroring would change in the site's buckets.
     PlanMirroring,

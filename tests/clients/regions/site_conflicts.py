@@ -355,6 +355,49 @@ def unsent_deletions(case):
     us.refuses("site", "join", token_of(eu, *address(eu)), *address(us), saying=options)
 
 
+def local_expirations(case):
+    """Expirations that have stayed at one site spread only with consent, also while its rule is enabled."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    for key in ("old/a", "kept"):
+        put(eu, key, b"x")
+    eu.cli("site", "bucket", BUCKET, "--expiration", "off")
+    settled(*sites)
+
+    expiration = {"Date": datetime.datetime(2020, 1, 1)}
+    rule = {"ID": "old", "Status": "Enabled", "Filter": {"Prefix": "old/"}, "Expiration": expiration}
+    us.s3.put_bucket_lifecycle_configuration(Bucket=BUCKET, LifecycleConfiguration={"Rules": [rule]})
+    us.run_worker("lifecycle")
+    us.attempt("lifecycle", "confirm", BUCKET)
+    eventually(lambda: us.run_worker("lifecycle") or keys(us) == ["kept"], "the expiration")
+
+    eu.refuses("site", "bucket", BUCKET, "--expiration", "on", saying=["old/a", "--accept-deletions"])
+    eu.cli("site", "bucket", BUCKET, "--exclude")
+    settled(*sites)
+    eu.refuses("site", "bucket", BUCKET, "--include", saying=["old/a", "--accept-deletions"])
+    equal(keys(eu), ["kept", "old/a"], "the objects at eu")
+
+
+def forgotten_deletions(case):
+    """A former site does not bring back a version whose deletion the other sites have forgotten."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    put(eu, "kept", b"x")
+    _, version = put(eu, "erased", b"x")
+    settled(*sites)
+    us.cli("site", "leave")
+    eu.s3.delete_object(Bucket=BUCKET, Key="erased", VersionId=version)
+
+    for site in sites:
+        site.stop()
+        site.start_ahead(40 * 24 * 3600)
+    command = ["site", "join", token_of(eu), *address(us), "--merge-bucket", BUCKET, "--dry-run"]
+
+    def conflict():
+        return next((line for line in us.attempt(*command).stdout.splitlines() if "more than 30 days" in line), None)
+
+    eventually(conflict, "the conflict")
+    check("erased" in conflict() and "kept" not in conflict(), conflict())
+
+
 def restored_copy(case):
     """A backup from an exclusion does not bring back the deletions that the operator has declined."""
     eu, us = sites = joined(case, "eu", "us")

@@ -132,8 +132,9 @@ pub struct BucketArgs {
     /// Replicate the bucket again, and combine the objects of all sites.
     #[arg(long, group = "change")]
     include: bool,
-    /// Include the bucket although one site has deleted objects that are current at another.
-    #[arg(long, requires = "include")]
+    /// With --include or --expiration on: proceed although one site has deleted objects that are
+    /// current at another.
+    #[arg(long, conflicts_with = "exclude")]
     accept_deletions: bool,
     /// Replicate expiration rules and all deletions. `on` replaces the rules of the other sites with
     /// this site's.

@@ -377,7 +377,7 @@ fn mirroring_note(entry: &SiteEntry) -> Option<String> {
     let name = &entry.subject.name;
 
     entry.is_set(field::SHARES_EXPIRATION).then(|| format!(
-        "if bucket {name} has replicated before, each version that a client has deleted by its ID on one side is deleted on the other too, unless you first run `vaultaire site bucket {name} --expiration off`"
+        "if bucket {name} has replicated before, each version that a client has deleted by its ID on one side is deleted on the other too, unless it is locked there or was recovered before, or you first run `vaultaire site bucket {name} --expiration off`"
     ))
 }
 

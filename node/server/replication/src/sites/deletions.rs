@@ -3,6 +3,7 @@
 //! copies instead.
 
 pub mod listing;
+pub mod forgotten;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,6 +17,7 @@ use vaultaire_proto::site::call::{
 
 use crate::regions::ReplicationContext;
 use crate::sites::client::{SiteClient, SiteError};
+use crate::sites::entries::Roster;
 
 const ANSWER_MAX: Duration = Duration::from_secs(30);
 const DURATION_MAX: Duration = Duration::from_secs(6 * 3600);
@@ -40,15 +42,85 @@ pub struct Comparison<'a> {
     pub option: &'a str,
     /// Names a copy that does not replicate now, so that emptying it affects no other site.
     pub separate_copy: &'a str,
+    pub scope: Scope,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    AllDeletions,
+    /// For copies that replicate already, but whose expirations have stayed local.
+    Expirations,
+}
+
+/// Why the sites must not begin to share the expirations of a bucket without the operator's consent.
+pub async fn expiration_conflict(
+    ctx: &ReplicationContext,
+    roster: &Roster,
+    bucket: &str,
+) -> Result<Option<String>, Error> {
+    let mut clients = Vec::new();
+    for peer in Vec::from_iter(roster.peers().filter(|peer| !peer.is_pending)) {
+        let client = SiteClient::of_peer(ctx, roster, &peer).await?;
+        clients.push((peer.name, client));
+    }
+
+    let option = format!("--accept-deletions to `vaultaire site bucket {bucket} --expiration on`");
+    let scope = Scope::Expirations;
+    let comparison = Comparison { ctx, bucket, option: &option, separate_copy: "", scope };
+    comparison.conflict_among(&roster.membership.name, &clients).await
+}
+
+/// Why a former site must not bring its copy back without the operator's consent.
+pub async fn revival_conflict(
+    ctx: &ReplicationContext,
+    bucket: &str,
+    clients: &[(String, SiteClient)],
+) -> Result<Option<String>, Error> {
+    let keys = forgotten::find(ctx, bucket, clients).await?;
+
+    Ok((!keys.is_empty()).then(|| {
+        format!(
+            "bucket {bucket} has versions here that the other sites have probably deleted more than 30 days \
+             ago, such as those of {}. The join would bring them back at all sites. Copy the objects that \
+             only this cluster has received, and then empty and delete the bucket here. To bring them back, \
+             pass --accept-deletions {bucket}",
+            examples(&keys)
+        )
+    }))
+}
+
+fn examples(keys: &BTreeSet<ObjectKey>) -> String {
+    Vec::from_iter(keys.iter().take(NAMED_MAX).map(|key| format!("{:?}", key.as_str()))).join(", ")
 }
 
 impl Comparison<'_> {
+    /// The first conflict between any two copies of this site and the others.
+    pub async fn conflict_among(
+        &self,
+        own_name: &str,
+        clients: &[(String, SiteClient)],
+    ) -> Result<Option<String>, Error> {
+        let mut copies = vec![SiteCopy { site: own_name, client: None }];
+        copies.extend(clients.iter().map(|(site, client)| SiteCopy { site, client: Some(client) }));
+
+        for second in 1..copies.len() {
+            for first in 0..second {
+                if let Some(conflict) = self.conflict(copies[first], copies[second]).await? {
+                    return Ok(Some(conflict));
+                }
+            }
+        }
+        Ok(None)
+    }
+
     /// Why two copies must not be combined without the operator's consent.
     pub async fn conflict(
         &self,
         one: SiteCopy<'_>,
         other: SiteCopy<'_>,
     ) -> Result<Option<String>, Error> {
+        // The consent covers both directions, so both are named.
+        let mut conflicts = Vec::new();
         for (deleter, holder) in [(one, other), (other, one)] {
             let keys = self.affected_keys(deleter, holder).await.map_err(|why| {
                 Error::Unmet(format!(
@@ -58,17 +130,24 @@ impl Comparison<'_> {
             })?;
 
             if !keys.is_empty() {
-                return Ok(Some(self.describe(deleter.site, holder.site, &keys)));
+                conflicts.push(self.describe(deleter.site, holder.site, &keys));
             }
         }
-        Ok(None)
+        Ok((!conflicts.is_empty()).then(|| conflicts.join(". Also, ")))
     }
 
     fn describe(&self, deleter: &str, holder: &str, keys: &BTreeSet<ObjectKey>) -> String {
         let Self { bucket, option, separate_copy, .. } = self;
         let at_least = if keys.len() >= FOUND_MAX { "at least " } else { "" };
-        let named: Vec<String> =
-            keys.iter().take(NAMED_MAX).map(|key| format!("{:?}", key.as_str())).collect();
+        if self.scope == Scope::Expirations {
+            return format!(
+                "lifecycle rules at site {deleter} have expired {at_least}{} object(s) of bucket {bucket} that \
+                 are current at site {holder}, such as {}, and these would expire there too. To keep them, \
+                 upload them again. To accept that, pass {option}",
+                keys.len(),
+                examples(keys)
+            );
+        }
 
         format!(
             "site {deleter} has deleted {at_least}{} object(s) of bucket {bucket} that are current at site \
@@ -77,7 +156,7 @@ impl Comparison<'_> {
              To accept the deletions, pass {option}. If you need nothing of {separate_copy}, you can instead \
              stop its replication rules, then empty and delete it; objects that only it has are then lost",
             keys.len(),
-            named.join(", ")
+            examples(keys)
         )
     }
 
@@ -103,12 +182,15 @@ impl Comparison<'_> {
                 from,
                 to: holder.site.to_owned(),
             };
-            let SiteAnswer::Deleted { deletions, next: following } =
+            let SiteAnswer::Deleted { mut deletions, next: following } =
                 self.ask(deleter, request).await?
             else {
                 return Err(format!("site {} {}", deleter.site, SiteError::unexpected()));
             };
             next = following;
+            if self.scope == Scope::Expirations {
+                deletions.retain(|one| !one.is_erasure && one.id == one.id.of_expiry());
+            }
             if deletions.is_empty() {
                 continue;
             }

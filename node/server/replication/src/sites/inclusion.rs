@@ -14,7 +14,7 @@ use vaultaire_proto::site::subject::SubjectKind;
 
 use crate::regions::ReplicationContext;
 use crate::sites::client::{SiteClient, SiteError};
-use crate::sites::deletions::{self, SiteCopy};
+use crate::sites::deletions::{self, Scope};
 use crate::sites::entries::{self, FRESH, Roster};
 use crate::sites::{obstacles, order};
 
@@ -179,18 +179,13 @@ async fn check_deletions(
         bucket: &entry.subject.name,
         option: "--accept-deletions",
         separate_copy: if entry.is_excluded() { "one copy" } else { "the copy at this site" },
+        scope: Scope::AllDeletions,
     };
-    let mut copies = vec![SiteCopy { site: &roster.membership.name, client: None }];
-    copies.extend(clients.iter().map(|(site, client)| SiteCopy { site, client: Some(client) }));
 
-    for second in 1..copies.len() {
-        for first in 0..second {
-            if let Some(conflict) = comparison.conflict(copies[first], copies[second]).await? {
-                return Err(Error::Unmet(format!("nothing was changed: {conflict}")));
-            }
-        }
+    match comparison.conflict_among(&roster.membership.name, clients).await? {
+        Some(conflict) => Err(Error::Unmet(format!("nothing was changed: {conflict}"))),
+        None => Ok(()),
     }
-    Ok(())
 }
 
 /// Asks a site about its copy of the bucket, after giving it a moment to receive the bucket's entry.

@@ -24,7 +24,7 @@ use vaultaire_runtime::{admin, handlers};
 use crate::regions::{ReplicationContext, filling, remotes};
 use crate::sites::client::{self, SiteClient, SiteError};
 use crate::sites::conflicts::{Comparison, Entries};
-use crate::sites::deletions::{self, SiteCopy};
+use crate::sites::deletions::{self, Scope, SiteCopy};
 use crate::sites::entries::{self, ENTRIES_MAX, FRESH, Roster};
 use crate::sites::keys::SiteKey;
 use crate::sites::{obstacles, order, status, survey, token};
@@ -286,6 +286,7 @@ async fn plan(
     }
     for bucket in comparison.buckets_to_compare() {
         plan.conflicts.extend(deletion_conflict(ctx, bucket, &own.name, &clients).await?);
+        plan.conflicts.extend(deletions::revival_conflict(ctx, bucket, &clients).await?);
     }
     Ok(plan)
 }
@@ -299,8 +300,13 @@ async fn deletion_conflict(
 ) -> Result<Option<String>, Error> {
     let option = format!("--accept-deletions {bucket}");
     let separate_copy = format!("the copy at {own_name}");
-    let comparison =
-        deletions::Comparison { ctx, bucket, option: &option, separate_copy: &separate_copy };
+    let comparison = deletions::Comparison {
+        ctx,
+        bucket,
+        option: &option,
+        separate_copy: &separate_copy,
+        scope: Scope::AllDeletions,
+    };
     let own = SiteCopy { site: own_name, client: None };
 
     for (site, client) in clients {

@@ -18,7 +18,7 @@ use vaultaire_runtime::{admin, handlers};
 use crate::regions::ReplicationContext;
 use crate::sites::client::{SiteClient, SiteError};
 use crate::sites::entries::{self, FRESH, Roster};
-use crate::sites::{condition, fitness, inclusion, status, token};
+use crate::sites::{condition, deletions, fitness, inclusion, status, token};
 
 const ANSWER_MAX: Duration = Duration::from_secs(6);
 
@@ -183,11 +183,21 @@ async fn set_bucket(
     ];
     for (field, is_on) in options {
         let Some(is_on) = is_on else { continue };
-        if !entries::find(ctx, FRESH, subject.clone()).await?.is_some_and(|entry| entry.exists()) {
-            return Err(Error::Unmet(format!(
+        let entry = entries::find(ctx, FRESH, subject.clone()).await?.filter(SiteEntry::exists);
+        let entry = entry.ok_or_else(|| {
+            Error::Unmet(format!(
                 "bucket {bucket} does not replicate between sites: it is excluded, adopted or missing"
-            )));
+            ))
+        })?;
+
+        let shares_expirations = field == field::SHARES_EXPIRATION && is_on && !entry.is_set(field);
+        if shares_expirations
+            && !request.accepts_deletions
+            && let Some(conflict) = deletions::expiration_conflict(ctx, &roster, &bucket).await?
+        {
+            return Err(Error::Unmet(format!("nothing was changed: {conflict}")));
         }
+
         propose(
             ctx,
             SiteChange::SetOption { bucket: bucket.clone(), field: field.to_owned(), is_on },

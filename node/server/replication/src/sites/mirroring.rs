@@ -17,8 +17,8 @@ use vaultaire_runtime::{admin, handlers};
 
 use crate::regions::ReplicationContext;
 use crate::sites::client::{SiteClient, SiteError};
-use crate::sites::condition;
 use crate::sites::entries::{self, FRESH, Roster, STALE};
+use crate::sites::{condition, deletions};
 
 const ANSWER_MAX: Duration = Duration::from_secs(25);
 
@@ -49,6 +49,10 @@ async fn mirror(
         return Err(Error::Usage(format!("nothing was changed: the sites share no bucket {name}")));
     }
 
+    let shared = condition::shared_buckets(ctx).await?;
+    let mirrored = shared.iter().filter(|row| row.rules.is_mirrored);
+    let mirrored = Vec::from_iter(mirrored.map(|row| row.name.to_string()));
+
     let mut buckets = Vec::new();
     let mut changes = Vec::new();
     for bucket in &own {
@@ -57,7 +61,16 @@ async fn mirror(
 
         let others = others.iter().filter(|other| other.name == bucket.name).collect();
         let copies = Copies { entry: &entry, own: bucket, others };
-        buckets.push(copies.plan(request.excepted_buckets.contains(&bucket.name), &mut changes));
+        let is_excepted = request.excepted_buckets.contains(&bucket.name);
+
+        let mut conflict = None;
+        if !is_excepted && !mirrored.contains(&bucket.name) {
+            conflict = deletions::expiration_conflict(ctx, &roster, &bucket.name).await?;
+        }
+
+        let mut plan = copies.plan(is_excepted || conflict.is_some(), &mut changes);
+        plan.notes.extend(conflict);
+        buckets.push(plan);
     }
 
     // Mirroring is enabled last, so that the exceptions for buckets are already in place.

@@ -174,6 +174,9 @@ async fn dispatch(
         (_, request @ (SiteRequest::Deletions { .. } | SiteRequest::Current { .. })) => {
             deletions::listing::answer(ctx, request).await
         }
+        (_, SiteRequest::Unknown { bucket, versions }) => {
+            deletions::forgotten::answer(ctx, &bucket, versions).await
+        }
         (Caller::TokenHolder | Caller::Site(_), _) => {
             Ok(refused("does not allow this call with this key"))
         }

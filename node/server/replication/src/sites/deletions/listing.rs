@@ -22,8 +22,8 @@ use crate::regions::listing::LocalListing;
 use crate::sites::entries::{FRESH, STALE};
 
 /// The rows that one call reads, and so the most keys that it may look up.
-const PAGE: usize = 2000;
-const LOOKUPS_AT_ONCE: usize = 32;
+pub(super) const PAGE: usize = 2000;
+pub(super) const LOOKUPS_AT_ONCE: usize = 32;
 
 /// Answers `SiteRequest::Deletions` and `SiteRequest::Current`.
 pub async fn answer(ctx: &ReplicationContext, request: SiteRequest) -> Result<SiteAnswer, Error> {
@@ -48,7 +48,7 @@ pub async fn answer(ctx: &ReplicationContext, request: SiteRequest) -> Result<Si
 }
 
 /// Adopted buckets do not replicate.
-async fn find(ctx: &ReplicationContext, name: &str) -> Result<Option<Bucket>, Error> {
+pub(super) async fn find(ctx: &ReplicationContext, name: &str) -> Result<Option<Bucket>, Error> {
     let name =
         BucketName::parse_stored(name).map_err(|invalid| Error::Usage(invalid.to_string()))?;
     let row = queries::bucket(ctx.proposer.catalog(), FRESH, name).await?;
@@ -84,17 +84,6 @@ async fn current_objects(
     Ok(found.into_iter().flatten().collect())
 }
 
-/// Each site has its own lifecycle rules, so expirations are no conflict while such rules are in use. They are
-/// one if the rules are gone or disabled, or have emptied the copy.
-async fn counts_expirations(ctx: &ReplicationContext, bucket: &Bucket) -> Result<bool, Error> {
-    let rules = queries::bucket_extras(ctx.proposer.catalog(), STALE, bucket.id).await?.lifecycle;
-    let expires_objects = rules
-        .iter()
-        .any(|rule| rule.is_enabled && (rule.expire_days.is_some() || rule.expire_at.is_some()));
-
-    Ok(!expires_objects || !has_objects(ctx, bucket).await?)
-}
-
 /// A page of the delete markers that would begin to replicate to the site `to`, and become current there.
 /// A key that continues from the page before may add a noncurrent marker, which can only cause a refusal.
 async fn markers(
@@ -105,7 +94,6 @@ async fn markers(
 ) -> Result<SiteAnswer, Error> {
     let catalog = ctx.proposer.catalog();
     let links = working_links(ctx, bucket, to).await?;
-    let counts_expirations = counts_expirations(ctx, bucket).await?;
 
     let listing = LocalListing { catalog, bucket: bucket.id, reader: None };
     let page = listing.versions("", from.after, PAGE).await?;
@@ -124,7 +112,7 @@ async fn markers(
 
         let is_marker = matches!(entry, VersionEntry::DeleteMarker(_));
         let is_conflict = if stays_here(&entry) {
-            is_marker && counts_expirations
+            is_marker
         } else {
             decided_key = Some(key.clone());
             is_marker && !is_queued(ctx, bucket, &links, (&key, id)).await?
@@ -172,7 +160,7 @@ async fn is_queued(
     }))
 }
 
-/// Sites send neither the markers of lifecycle rules nor existing versions in an archive.
+/// Whether no rule sends the entry now: the marker of a lifecycle rule, or an existing version in an archive.
 fn stays_here(entry: &VersionEntry) -> bool {
     let is_archived = matches!(entry, VersionEntry::Object(version) if version.archived.is_some());
 
@@ -200,9 +188,7 @@ async fn tombstones(
         }
     };
 
-    let counts_expirations = counts_expirations(ctx, bucket).await?;
-    let deletions = rows.into_iter().filter_map(|row| deletion_of(row, counts_expirations));
-    let mut deletions: Vec<Deletion> = deletions.collect();
+    let mut deletions = Vec::from_iter(rows.into_iter().filter_map(deletion_of));
 
     let keys = deletions.iter().map(|deletion| deletion.key.clone()).collect();
     let objects = current_objects(ctx, bucket, keys).await?;
@@ -212,12 +198,11 @@ async fn tombstones(
     Ok(SiteAnswer::Deleted { deletions, next })
 }
 
-fn deletion_of(row: Tombstone, counts_expirations: bool) -> Option<Deletion> {
+fn deletion_of(row: Tombstone) -> Option<Deletion> {
     let is_erasure = match row.removal {
         Removal::Cleared | Removal::Purged => false,
-        Removal::Erased => true,
-        Removal::Expired if counts_expirations => true,
-        Removal::Expired | Removal::Undeleted => return None,
+        Removal::Erased | Removal::Expired => true,
+        Removal::Undeleted => return None,
     };
     Some(Deletion { key: row.key, id: row.version, is_erasure })
 }
