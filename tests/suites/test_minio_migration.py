@@ -265,6 +265,14 @@ def test_changes_at_both_servers_grant_no_more_than_either_has_left(job, start, 
     both("admin group add m team new")
     assert access(store, clients[store]) == access(minio, clients[minio])
 
+    # A copy in a group of the cluster's own would keep the former statements.
+    here("admin group add m local new")
+    here("admin policy attach m app --group local")
+    minio.run("admin policy create m app read.json")
+    assert "policy app differs between the source and the cluster, and is in use" in migrate(
+        codes=(1,), is_export_new=True
+    )
+
     both("admin policy attach m readwrite --user bob")
     here("admin policy detach m readwrite --user bob")
     assert "user bob was changed in the cluster" in migrate(codes=(1,), is_export_new=True)

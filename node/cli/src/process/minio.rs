@@ -74,7 +74,8 @@ impl MinioArgs {
         settings.s3_addr = self.address.unwrap_or((Ipv4Addr::UNSPECIFIED, S3_PORT).into());
 
         let is_off = variable(BROWSER).is_some_and(|value| value == "off" || value == "false");
-        if let Some(address) = self.console_address.filter(|_| !is_off) {
+        if let Some(address) = self.console_address.filter(|one| !is_off || one.ip().is_loopback())
+        {
             settings.http_addr = address;
         }
 

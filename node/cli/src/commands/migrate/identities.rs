@@ -122,10 +122,18 @@ impl Import {
         let export = Export::read(&Archive::of_zip(zip)?)?;
         let (other, report) = translation::translate(&export, args, source);
 
+        // The rest of a named policy is its original, whose lists MinIO exports in a random order.
+        let named = &self.request.named_policies;
+        let has_same_policies = named.len() == other.named_policies.len()
+            && named.iter().zip(&other.named_policies).all(|(one, other)| {
+                one.name == other.name && marks::have_same_statements(&one.policy, &other.policy)
+            });
+
         // A policy with a Deny that cannot be translated shows only as a blocker.
         Ok(other.users == self.request.users
             && other.groups == self.request.groups
             && other.keys == self.request.keys
+            && has_same_policies
             && report.blockers.len() == self.report.blockers.len())
     }
 

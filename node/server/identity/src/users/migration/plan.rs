@@ -5,6 +5,8 @@
 //!
 //! A plan deletes nothing. So every recorded deletion is an operator's, and is not undone by default.
 
+mod named_policies;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
@@ -13,7 +15,6 @@ use vaultaire_proto::policy::Policy;
 use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::identity::KeyLimits;
 use vaultaire_router::minio_policy::merged::MergedPolicy;
-use vaultaire_router::minio_policy::named;
 use vaultaire_runtime::admin::{MigrateIdentitiesRequest, MigratedKey, MigratedUser, UserGroup};
 
 use crate::users::export::{Identities, KeyPermissions, Times, UserPermissions};
@@ -85,9 +86,9 @@ impl Plan {
         planner.removed_groups();
         planner.former_root_keys();
         request.groups.iter().for_each(|group| planner.group(group));
-        request.named_policies.iter().for_each(|policy| planner.named_policy(policy));
         request.keys.iter().for_each(|key| planner.key(key));
         request.users.iter().for_each(|user| planner.user(user));
+        planner.named_policies();
 
         planner.steps.sort_by_key(|(phase, ..)| *phase);
         let changes = planner.steps.iter().filter(|(phase, ..)| *phase != Phase::Record);
@@ -237,39 +238,17 @@ impl Planner<'_> {
 
         if !self.is_migrated_group(&name) {
             self.collision(&subject);
-        } else if request.overwrite
-            || marks::is_intact(&request.owner, current, &[])
-            || self.has_same_change(current, &policy)
-        {
+        } else if request.overwrite || marks::is_intact(&request.owner, current, &[]) {
+            self.changed_groups.insert(name.clone());
+            self.set_group(Phase::Change, name, policy);
+        } else if self.has_same_change(current, &policy) {
+            self.note_same_change(&subject);
             self.changed_groups.insert(name.clone());
             self.set_group(Phase::Change, name, policy);
         } else if marks::have_same_mark(current, &policy) {
             self.keep(&subject, "changed");
         } else {
             self.conflict(&subject);
-        }
-    }
-
-    /// Such a group has no members until somebody attaches its policy. One that was changed here stays.
-    fn named_policy(&mut self, UserGroup { name, policy }: &UserGroup) {
-        let subject = format!("group {name}");
-        match self.here.groups.get(name) {
-            None if self.stays_deleted(&self.here.history.groups, name) => {
-                self.keep(&subject, "deleted");
-            }
-            None => {
-                self.check_policy(&subject, policy);
-                self.set_group(Phase::Change, name.clone(), policy.clone());
-            }
-            Some(current) if marks::have_same_statements(current, policy) => {}
-            Some(current) if named::is_imported(current, &self.request.owner) => {
-                self.check_policy(&subject, policy);
-                self.set_group(Phase::Change, name.clone(), policy.clone());
-            }
-            Some(_) => self.notes.push(format!(
-                "{subject} differs from the source's policy of that name, and stays so; before you \
-                 attach that policy, set it with `mc admin policy create`"
-            )),
         }
     }
 
@@ -305,13 +284,16 @@ impl Planner<'_> {
     }
 
     fn update_key(&mut self, subject: &str, wanted: &MigratedKey, current: &KeyPermissions) {
-        let keeps_secret = marks::has_own_secret(&current.description) && !self.request.overwrite;
-        if keeps_secret && current.secret_key != wanted.secret_key {
+        // Once both have the same secret, the key follows the source again.
+        let has_own_secret = marks::has_own_secret(&current.description);
+        let keeps_secret =
+            has_own_secret && current.secret_key != wanted.secret_key && !self.request.overwrite;
+        if keeps_secret {
             self.keep(&format!("the secret of {subject}"), "changed");
         }
 
         let is_same = current.user == wanted.user
-            && (keeps_secret || current.secret_key == wanted.secret_key)
+            && (keeps_secret || !has_own_secret && current.secret_key == wanted.secret_key)
             && current.policy == wanted.policy
             && current.expires_ms.unwrap_or_default() == wanted.expires_ms;
         if !is_same {
@@ -426,9 +408,11 @@ impl Planner<'_> {
             of_groups.count() + usize::from(self.users_of_replaced_keys.contains(name));
 
         let is_changed_here = self.is_migrated_user(name)
-            && !marks::is_intact(&request.owner, &current.policy, &migrated)
-            && !(migrated == groups && self.has_same_change(&current.policy, &policy));
-        if is_changed_here && !request.overwrite {
+            && !marks::is_intact(&request.owner, &current.policy, &migrated);
+        let is_same_change = migrated == groups && self.has_same_change(&current.policy, &policy);
+        if is_changed_here && is_same_change {
+            self.note_same_change(&subject);
+        } else if is_changed_here && !request.overwrite {
             if marks::have_same_mark(&current.policy, &policy) && indirect_changes <= 1 {
                 self.keep(&subject, "changed");
             } else {
@@ -501,6 +485,12 @@ impl Planner<'_> {
         marks::is_marked(owner, current)
             && !marks::have_same_mark(current, wanted)
             && MergedPolicy::read(current).is_equivalent(&MergedPolicy::read(wanted), owner)
+    }
+
+    fn note_same_change(&mut self, subject: &str) {
+        self.notes.push(format!(
+            "{subject} has had the same change at the source and in the cluster, and is imported again, so its policies reach only the migrated buckets; to reach others, detach and attach them after the migration"
+        ));
     }
 
     /// Without one of its groups, a user could escape a Deny.
@@ -586,13 +576,13 @@ impl Planner<'_> {
 
     fn conflict(&mut self, subject: &str) {
         self.blockers.push(format!(
-            "{subject} was changed in the cluster, and the export would undo that; pass {OVERWRITE} to do so, or omit --iam-export"
+            "{subject} was changed in the cluster, and the export would undo that; make the two equal and export again, or pass {OVERWRITE}, which also restores everything else that was revoked in the cluster"
         ));
     }
 
     fn collision(&mut self, subject: &str) {
         self.blockers.push(format!(
-            "{subject} already exists in the cluster, and is not from this source; remove or rename one of the two"
+            "{subject} already exists in the cluster, and is not from this source; remove or rename one of the two. After the first import, a removal in the cluster counts as a revocation, so remove the one at the source"
         ));
     }
 }
