@@ -1,6 +1,7 @@
 """Cases in which sites must grant no access and lose no object, although their changes conflict."""
 
 import datetime
+import json
 
 from case import client, each, equal, eventually, keys, put, refused, rules, set_rules, versions
 from cluster import BUCKET
@@ -388,14 +389,11 @@ def forgotten_deletions(case):
 
     for site in sites:
         site.stop()
-        site.start_ahead(40 * 24 * 3600)
-    command = ["site", "join", token_of(eu), *address(us), "--merge-bucket", BUCKET, "--dry-run"]
+    each(lambda site: site.start_ahead(40 * 86400), sites)
 
-    def conflict():
-        return next((line for line in us.attempt(*command).stdout.splitlines() if "more than 30 days" in line), None)
-
-    eventually(conflict, "the conflict")
-    check("erased" in conflict() and "kept" not in conflict(), conflict())
+    refusal = us.attempt("site", "join", token_of(eu), *address(us), "--merge-bucket", BUCKET)
+    (conflict,) = (one for one in json.loads(refusal.stdout)["conflicts"] if "more than 30 days" in one)
+    check(refusal.returncode == 1 and "erased" in conflict and "kept" not in conflict, conflict)
 
 
 def restored_copy(case):

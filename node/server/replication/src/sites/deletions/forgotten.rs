@@ -24,6 +24,9 @@ use crate::sites::entries::FRESH;
 
 const ANSWER_MAX: Duration = Duration::from_secs(30);
 
+/// A tombstone that expires within this time may be gone before the join sends it.
+const JOIN_MS_MAX: u64 = 24 * 60 * 60 * 1000;
+
 /// Some keys whose old, replicated versions this cluster has, and of which no site has a trace.
 pub async fn find(
     ctx: &ReplicationContext,
@@ -121,5 +124,8 @@ async fn is_known(
     }
 
     let shard = shard_of(bucket.id, key, catalog.cluster().shards);
-    Ok(queries::tombstone(catalog, FRESH, shard, bucket.id, key.clone(), *id).await?.is_some())
+    let tombstone = queries::tombstone(catalog, FRESH, shard, bucket.id, key.clone(), *id).await?;
+
+    let joined_by = ctx.proposer.clock().now().plus_ms(JOIN_MS_MAX);
+    Ok(tombstone.is_some_and(|row| row.expires_at > joined_by))
 }
