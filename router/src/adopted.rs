@@ -23,6 +23,7 @@ pub(crate) mod forwarded;
 pub(crate) mod owned;
 mod versions;
 mod originals;
+mod unchanged_settings;
 
 use std::sync::Arc;
 
@@ -100,6 +101,13 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         {
             ops::serve(ctx, call).await
         }
+        Way::Refused(_)
+            if unchanged_settings::applies_to(call.operation)
+                && row.rules.is_forwarded()
+                && is_migrating(ctx, row).await? =>
+        {
+            Box::pin(unchanged_settings::handle(ctx, call)).await
+        }
         Way::Refused(why) => {
             access::bucket(ctx, &mut call).await?;
             Err(why.error())
@@ -113,8 +121,11 @@ async fn takes_notification_rules(ctx: &Context, bucket: &Bucket) -> Result<bool
         return Ok(true);
     }
 
-    let extras = access::rules::extras(ctx, bucket.id).await?;
-    Ok(extras.import.is_some() && ctx.catalog.supports(MINIO_EVENTS_LEVEL))
+    Ok(is_migrating(ctx, bucket).await? && ctx.catalog.supports(MINIO_EVENTS_LEVEL))
+}
+
+async fn is_migrating(ctx: &Context, bucket: &Bucket) -> Result<bool, Error> {
+    Ok(access::rules::extras(ctx, bucket.id).await?.import.is_some())
 }
 
 /// `row` is the object's row, if the cluster owns the bucket.

@@ -281,6 +281,38 @@ def test_changes_at_both_servers_grant_no_more_than_either_has_left(job, start, 
     assert store.mc("admin user list m", key="ann").returncode == 0
 
 
+def test_a_repeated_script_may_set_what_the_source_already_has(job, start, minio):
+    store = start("vaultaire", MINIO_ROOT_USER="operator")
+    unchanged = ["version enable m/uploads", "encrypt set sse-s3 m/uploads", "encrypt set sse-kms main m/reports"]
+    for line in unchanged:
+        minio.run(line)
+    minio.run("mb m/plain")
+    minio.run("mb m/partial")
+    minio.run("version enable m/partial --excluded-prefixes tmp/")
+    migration(job, minio, store)("--export-keys", store.folder / "keys")
+
+    for line in unchanged:
+        store.run(line)
+
+    for line in (
+        "version suspend m/uploads",
+        "version enable m/uploads --excluded-prefixes tmp/",
+        "version enable m/partial",
+        "version enable m/plain",
+        "encrypt set sse-s3 m/plain",
+        "encrypt set sse-s3 m/reports",
+        "encrypt set sse-kms other m/reports",
+    ):
+        assert "belongs to the source bucket" in store.mc(line).stdout, line
+    assert store.mc(unchanged[0], key="reader").returncode != 0
+
+
+def test_a_root_key_that_both_servers_have_is_not_imported(job, start, minio):
+    migrate = migration(job, minio, start("vaultaire"))
+
+    assert "start a new cluster with other root credentials" in migrate(codes=(1,))
+
+
 def write_until(s3, is_done):
     pause = threading.Event()
     written = set()

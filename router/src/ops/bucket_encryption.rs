@@ -89,6 +89,10 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     Ok(reply::empty(status))
 }
 
+pub(crate) fn parse(document: &[u8]) -> Result<EncryptionRule, Error> {
+    read(xml::parse_request(document)?)
+}
+
 fn read(asked: Configuration) -> Result<EncryptionRule, Error> {
     let Configuration { rules, default, has_bucket_key, blocked_types } = asked;
     let blocked: Vec<&str> = blocked_types.iter().map(String::as_str).collect();

@@ -274,7 +274,13 @@ impl Planner<'_> {
         };
 
         let descriptions = [marks::of_key(&request.owner), marks::of_root_key(&request.owner)];
-        if !descriptions.iter().any(|mark| mark == marks::in_key(&current.description)) {
+        let is_migrated =
+            descriptions.iter().any(|mark| mark == marks::in_key(&current.description));
+        if !is_migrated && wanted.is_root {
+            self.blockers.push(format!(
+                "the source's root key is also {subject} of the cluster, which does not reach the migrated buckets; start a new cluster with other root credentials, or omit --import-root-key and give applications other keys"
+            ));
+        } else if !is_migrated {
             self.collision(&subject);
         } else if has_no_user {
             self.conflict(&format!("user {}", wanted.user));
