@@ -12,6 +12,7 @@
 //! besides    LIST, egress, versions, uploads          unread     each tier's saving if nothing is read
 //! actions    all advice as one list                   table      results by prefix, also as CSV
 //! compact    compression and packs, which do need Vaultaire
+//! noncurrent the cost of noncurrent versions, and what an expiration saves
 //! ```
 
 pub mod actions;
@@ -23,6 +24,7 @@ pub mod compact;
 pub mod folders;
 pub mod forecast;
 pub mod habits;
+pub mod noncurrent;
 pub mod outlook;
 pub mod plan;
 pub mod schedules;
@@ -37,15 +39,18 @@ mod cluster_actions;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+
 use serde::Serialize;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::advice::actions::{Action, SAVING_MIN_NANOUSD};
 use crate::advice::appraisal::Evidence;
-use crate::advice::besides::{Beside, Besides, NoncurrentVersions};
+use crate::advice::besides::{Beside, Besides};
 use crate::advice::census::Census;
 use crate::advice::choice::Chooser;
+use crate::advice::noncurrent::NoncurrentVersions;
 use crate::advice::outlook::Outlook;
 use crate::advice::plan::{Bucket, Plan};
 use crate::advice::survey::Survey;
@@ -65,6 +70,7 @@ use crate::options::Options;
 use crate::pricing::Mover;
 use crate::provider::Provider;
 use crate::report::{Bill, per_month};
+use crate::text::{days, size};
 
 /// Without a log, younger objects are not moved to tiers with retrieval fees, because most reads are of new objects.
 const UNLOGGED_DAYS_MIN: u32 = 30;
@@ -103,6 +109,9 @@ pub struct Advice {
     pub bill: Option<Comparison>,
     /// Objects are in colder tiers, but the user supplied no lifecycle rules that could have moved them.
     pub lacks_present_rules: bool,
+    /// The first bucket whose noncurrent versions disappear without a known rule, and after how many days they do.
+    #[serde(skip)]
+    pub unexplained_expiration: Option<(String, u64)>,
     #[serde(skip)]
     pub change: Change,
     /// The rules of each bucket of the log after that change.
@@ -141,15 +150,20 @@ impl Logged {
 impl Advice {
     pub fn of_log(log: &Log, book: &Book, options: &Options) -> Result<Self, Error> {
         let survey = Survey::new(log, book, options)?;
+        let (noncurrent, noncurrent_ledger) = NoncurrentVersions::of_log(&survey)?;
+        let names = &log.names.buckets;
         let mut advice =
-            Self::new(book, options, &log.names.buckets, &log.stats, &log.class_counts())?;
-        advice.noncurrent_versions.count_locks(log);
+            Self::new(book, options, names, &log.stats, &log.class_counts(), noncurrent)?;
+
+        let unexplained = survey.replay().retention.unexplained_days();
+        advice.unexplained_expiration =
+            unexplained.map(|(bucket, days)| (names[bucket as usize].clone(), days)).next();
 
         let (buckets, mut found) = survey.sum_up()?;
         let evidence = Evidence { book, period: survey.period };
         let schedules = advice.schedules(book, options, 0);
         let plan = advice.plan(evidence, &schedules, &buckets);
-        advice.planned_rules = buckets.iter().map(|bucket| plan.rules(book, bucket)).collect();
+        advice.planned_rules = advice.rules_after_change(book)?;
         let rules_saving_nanousd = survey.backtest(&advice.planned_rules, &mut found.folders)?;
         advice.foresee(evidence, (&buckets, &plan), &mut found.folders)?;
         let (window, today) = (survey.window, Bill::of(&found.today, &log.names)?);
@@ -162,7 +176,8 @@ impl Advice {
             rules_saving_nanousd,
             ends_in_burst: found.ends_in_burst(window),
         });
-        let besides = Besides::new(&survey, &found.sent_bytes);
+        let mut besides = Besides::new(&survey, &found.sent_bytes);
+        besides.add_noncurrent_versions(noncurrent.all, noncurrent_ledger);
         advice.besides = besides.listed()?;
         advice.bill =
             against_bill(&survey, std::iter::once(&found.today).chain(besides.ledgers()))?;
@@ -176,12 +191,13 @@ impl Advice {
         book: &Book,
         options: &Options,
     ) -> Result<Self, Error> {
+        let noncurrent = census.noncurrent_versions(options)?;
         let (stats, classes) = (census.checked_stats()?, census.classes.clone());
         let classes: Vec<(&str, u64)> =
             classes.iter().map(|(name, count)| (name.as_str(), *count)).collect();
         let (buckets, mut folders) = census.sum_up();
         let names: Vec<String> = buckets.iter().map(|bucket| bucket.name.clone()).collect();
-        let mut advice = Self::new(book, options, &names, &stats, &classes)?;
+        let mut advice = Self::new(book, options, &names, &stats, &classes, noncurrent)?;
         let evidence = Evidence { book, period: Period::new(book, 0, 0) };
         let schedules = advice.schedules(book, options, UNLOGGED_DAYS_MIN);
         let plan = advice.plan(evidence, &schedules, &buckets);
@@ -189,7 +205,9 @@ impl Advice {
         advice.objects = folders.iter().map(|folder| folder.objects).sum();
         advice.paid.month_nanousd = unread::month(book, &buckets);
         advice.unread = unread::by_tier(book, &options.allowed(book), &buckets);
-        advice.besides = advice.noncurrent_versions.beside().into_iter().collect();
+        advice
+            .besides
+            .extend((noncurrent.all.versions > 0).then(|| Beside::of_noncurrent(noncurrent.all)));
         advice.actions = actions::all(&advice, options, false);
         advice.add_compact(book, options, &buckets);
         Ok(advice)
@@ -201,8 +219,9 @@ impl Advice {
         buckets: &[String],
         stats: &ReadStats,
         classes: &[(&str, u64)],
+        noncurrent_versions: NoncurrentVersions,
     ) -> Result<Self, Error> {
-        let present = options.present_rules.clone();
+        let present = Arc::new(options.present_rules.clone());
         if present.is_of_one && buckets.len() > 1 {
             return Err(Error::RulesOfOne { buckets: buckets.len() });
         }
@@ -215,10 +234,10 @@ impl Advice {
             hot: book.hot_tier().name.clone(),
             known_classes: classes.iter().map(|(_, count)| count).sum(),
             unpriced_classes: present::unpriced(book, classes.iter().copied()),
-            noncurrent_versions: NoncurrentVersions::of(book, &stats.inventory)?,
+            noncurrent_versions,
             lacks_present_rules: rules_provider.is_some()
                 && !present.is_given
-                && classes.iter().any(is_cold),
+                && (classes.iter().any(is_cold) || noncurrent_versions.has_cold_versions),
             change: Change {
                 buckets: buckets.to_vec(),
                 present,
@@ -248,6 +267,16 @@ impl Advice {
         self.change.dropped.clone_from(&plan.dropped);
         self.dropped_rules = self.change.dropped_names().map(str::to_owned).collect();
         plan
+    }
+
+    /// The rules of each bucket once the new rule file applies.
+    fn rules_after_change(&self, book: &Book) -> Result<Vec<Lifecycle>, Error> {
+        let change = &self.change;
+        let of_bucket = |bucket: &String| match self.rules_provider {
+            Some(provider) => json::rules_after(provider, change, bucket, book),
+            None => Ok(change.present.of_bucket(bucket)),
+        };
+        change.buckets.iter().map(of_bucket).collect()
     }
 
     fn foresee(
@@ -336,6 +365,20 @@ impl Advice {
                  look better than they are"
                     .to_owned(),
             );
+        }
+        if let Some((bucket, kept_days)) = &self.unexplained_expiration {
+            warnings.push(format!(
+                "versions that the log replaces in {bucket:?} are missing from the inventory, although \
+                 no known rule expires them: they are taken to be deleted after {}; name the bucket's \
+                 rules with --lifecycle",
+                days(*kept_days)
+            ));
+        }
+        if self.noncurrent_versions.undated_bytes > 0 {
+            warnings.push(format!(
+                "noncurrent versions of {} have no date, and count as old: add LastModifiedDate to the inventory",
+                size(self.noncurrent_versions.undated_bytes.into())
+            ));
         }
         if self.lacks_present_rules {
             warnings.push(format!(

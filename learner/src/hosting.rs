@@ -3,22 +3,24 @@
 //!
 //! ```text
 //! assumptions  what a log cannot show        providers  the books to compare, and their conditions
-//! workload     a log -> bytes and requests   cache      a log -> the bytes that a cache misses
+//! workload     a log -> `quantities`         cache      a log -> the bytes that a cache misses
 //! occupancy    bytes on disks -> their peak  background the requests that a cluster sends by itself
 //! option       one row of the comparison     charges    bytes and a price book -> an amount
 //! estimator    quantities -> the rows        verdict    the rows -> the one to use
 //! notes        what could change the result  setup      a row -> its configuration and commands
-//! lifetimes    expiration rules and locks -> how long noncurrent versions are kept
-//! noncurrent   an inventory's noncurrent versions -> their cost under transitions and expiration
+//! features     the rules of each way of staying   growth   the cost if the data keeps growing
+//! destination  a version -> its use of own disks and of another provider
 //! ```
 
 pub mod assumptions;
 pub mod providers;
 pub mod option;
 mod occupancy;
-mod lifetimes;
+mod features;
+mod growth;
+mod quantities;
+mod destination;
 mod workload;
-mod noncurrent;
 mod cache;
 mod charges;
 mod background;
@@ -100,12 +102,13 @@ impl Hosting {
             advice: inputs.advice,
             staying_floor_nanousd,
             cached_floor_nanousd: None,
+            growing: None,
             nat_gateway_month_nanousd: estimator.nat_gateway_month(),
             is_log_too_short: workload.days < MOVE_DAYS_MIN,
         };
 
-        let mut options = estimator.provider_features();
-        options.extend(estimator.age_rule(days_needed));
+        let mut options = estimator.provider_features(days_needed);
+        judge.count_growth(&options, workload.growth.bytes_per_month(workload.window));
         let staying = judge.best_provider_feature(&options);
         let cache = estimator.cache(staying)?;
         judge.count_cache(&cache, staying);

@@ -11,12 +11,14 @@
 //! file      parses the buckets' current rules            commands   the shell commands that get and set them
 //! change    the rules to add and to drop                 json, terraform   write a change as a file
 //! tags      the rules that move objects that a plan has tagged
+//! noncurrent   the actions on noncurrent versions
 //! ```
 
 pub mod change;
 pub mod commands;
 pub mod file;
 pub mod json;
+pub mod noncurrent;
 pub mod tags;
 pub mod terraform;
 
@@ -24,9 +26,10 @@ use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::default_tiers;
+use crate::lifecycle::noncurrent::NoncurrentRule;
 use crate::objects::history::{Life, TierStep};
 use crate::objects::points::end_of_day;
-use crate::pricing::is_colder;
+use crate::pricing::{idle_price, is_colder};
 use crate::provider::Provider;
 
 /// The most common rule: to a cheaper tier after 30 days, to the cheapest after 90.
@@ -60,6 +63,7 @@ pub struct Rule {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lifecycle {
     pub rules: Vec<Rule>,
+    pub noncurrent: Vec<NoncurrentRule>,
     /// Objects below the provider's minimum move to archives all the same. Amazon does so where the
     /// rules were not changed since September 2024.
     pub archives_small: bool,
@@ -92,7 +96,7 @@ impl Rule {
 impl Lifecycle {
     /// The same transitions for all objects.
     pub fn of_all(transitions: Vec<Transition>) -> Self {
-        Self { rules: vec![Rule { transitions, ..Rule::default() }], archives_small: false }
+        Self { rules: vec![Rule { transitions, ..Rule::default() }], ..Self::default() }
     }
 
     /// The rule called [`NAME`], with the tiers that objects may use.
@@ -125,26 +129,46 @@ impl Lifecycle {
         rules.filter_map(|rule| rule.expires_days).min()
     }
 
-    /// The moves of an object if the rules take effect at the start of `life`. It starts in the hot tier or in its
-    /// current one. Objects that are already old enough move at the first midnight.
-    pub fn steps(&self, book: &Book, life: &Life, key: &str) -> Vec<TierStep> {
-        let tier = life.present.unwrap_or(book.hot);
-        let due = self.transitions(book, key, life.size_bytes).into_iter().map(|transition| {
-            let at_s = due_s(life.created_s, transition.days).max(end_of_day(life.from_s));
-            TierStep { at_s, tier: transition.tier }
-        });
-        let put = life.is_new.then_some(TierStep { at_s: life.from_s, tier });
-        let moves = descent(book, tier, due.filter(|step| step.at_s < life.until_s));
-        put.into_iter().chain(moves).collect()
+    /// When each transition of a current object is due.
+    pub fn due_steps(
+        &self,
+        book: &Book,
+        key: &str,
+        size_bytes: u64,
+        created_s: u64,
+    ) -> Vec<TierStep> {
+        let step = |Transition { days, tier }| TierStep { at_s: due_s(created_s, days), tier };
+        self.transitions(book, key, size_bytes).into_iter().map(step).collect()
     }
+
+    /// The moves of a current object if the rules take effect at the start of `life`.
+    pub fn steps(&self, book: &Book, life: &Life, key: &str) -> Vec<TierStep> {
+        steps_from_start(book, life, self.due_steps(book, key, life.size_bytes, life.created_s))
+    }
+}
+
+/// The moves of a version under rules that take effect at the start of `life`. It starts in the hot tier or in its
+/// current one. Steps that are already due happen at the first midnight.
+pub fn steps_from_start(book: &Book, life: &Life, due: Vec<TierStep>) -> Vec<TierStep> {
+    let tier = life.present.unwrap_or(book.hot);
+    let due = due
+        .into_iter()
+        .map(|step| TierStep { at_s: step.at_s.max(end_of_day(life.from_s)), ..step });
+
+    let put = life.is_new.then_some(TierStep { at_s: life.from_s, tier });
+    let moves = descent(book, tier, due.filter(|step| step.at_s < life.until_s));
+    put.into_iter().chain(moves).collect()
 }
 
 /// Filters the `due` steps, which are in time order, to those that move an object in `tier` to ever colder tiers.
 pub fn descent(book: &Book, tier: usize, due: impl Iterator<Item = TierStep>) -> Vec<TierStep> {
     let mut steps: Vec<TierStep> = Vec::new();
     for step in due.filter(|step| step.tier != book.hot) {
-        let here = steps.last().map_or(tier, |last| last.tier);
-        if is_colder(&book.tiers[here], &book.tiers[step.tier]) {
+        let from = &book.tiers[steps.last().map_or(tier, |last| last.tier)];
+        let to = &book.tiers[step.tier];
+
+        // Amazon has no transition from Intelligent-Tiering to STANDARD_IA.
+        if is_colder(from, to) && idle_price(to) <= idle_price(from) {
             steps.pop_if(|last| last.at_s == step.at_s);
             steps.push(step);
         }

@@ -14,7 +14,7 @@
 //! requests              billed requests other than accesses: listings, parts of uploads
 //! stored, sizes         inventory objects and missing sizes; ranges: range requests -> one read
 //! unlogged              inventory objects that the log never names, in a temporary file
-//! versions              noncurrent versions of inventories, each counted once
+//! versions              the versions of each key in a versioned bucket; locks: the bytes under Object Lock
 //! classes               the storage class that each object is in, and when it changed
 //! access, accesses      one access; all of a log, in memory or in a temporary file
 //! read_stats, inventory_stats, reasons
@@ -74,6 +74,7 @@ use crate::logs::names::next_number;
 use crate::logs::read_stats::ReadStats;
 use crate::logs::requests::OtherRequests;
 use crate::logs::unlogged::{Unlogged, UnloggedObject};
+use crate::logs::versions::history::VersionHistory;
 
 /// The latest time accepted, in 2106. Larger numbers are taken for milliseconds.
 pub const TIME_MAX_S: u64 = u32::MAX as u64;
@@ -139,6 +140,8 @@ pub struct Log {
     /// Empty unless `ReadLimits` asks for it. These objects have neither names nor accesses here.
     pub unlogged: Unlogged,
     pub classes: StorageClasses,
+    /// Accesses describe only current versions.
+    pub versions: VersionHistory,
     /// By object, oldest first. Only a cluster records them.
     pub renewals: BTreeMap<u32, Vec<Renewal>>,
     /// When the first copy of an object came from another region, long after it was written there.

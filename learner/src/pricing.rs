@@ -10,6 +10,7 @@
 
 use std::ops::Range;
 
+use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::calendar::{DAY_S, Ticks};
 use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
@@ -83,9 +84,13 @@ impl Mover {
 
 /// Whether a gigabyte costs less in another tier: at once, or after the longest idle time.
 pub fn is_colder(from: &Tier, to: &Tier) -> bool {
-    let idle = |tier: &Tier| tier.native.as_ref()?.steps.last().map(|step| step.storage);
-    let least = |tier: &Tier| idle(tier).unwrap_or(tier.storage);
-    to.storage < from.storage || least(to) < least(from)
+    to.storage < from.storage || idle_price(to) < idle_price(from)
+}
+
+/// The storage price of a tier after the longest idle time.
+pub fn idle_price(tier: &Tier) -> NanoUsd {
+    let last_step = tier.native.as_ref().and_then(|native| native.steps.last());
+    last_step.map_or(tier.storage, |step| step.storage)
 }
 
 /// Charges a version that a worker moves and never renews, as [`charge_moves`] does.

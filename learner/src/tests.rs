@@ -4,6 +4,7 @@
 pub mod old_objects;
 mod provided;
 mod today;
+pub mod versioned;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -7,14 +7,12 @@ use serde::Serialize;
 
 use crate::advice::Advice;
 use crate::advice::besides::{Beside, BesideKind};
+use crate::advice::noncurrent::NoncurrentVersions;
 use crate::lifecycle::change::UPLOAD_DAYS;
 use crate::lifecycle::commands::quoted;
 use crate::options::{Invocation, Options};
 use crate::provider::Provider;
 use crate::text::{money, size};
-
-/// The days after which noncurrent versions are proposed to be deleted.
-const VERSION_DAYS: u32 = 30;
 
 /// Commands are spelt out for this many buckets.
 pub(super) const BUCKETS_MAX: usize = 3;
@@ -156,7 +154,8 @@ impl Writer<'_> {
         let (what, verb, details, commands) = match beside.what {
             BesideKind::OtherRequests => return None,
             BesideKind::NoncurrentVersions
-                if has_all(&|bucket| change.present.versions_days(bucket)) =>
+                if change.versions_days.is_none()
+                    && has_all(&|bucket| change.present.versions_days(bucket)) =>
             {
                 return None;
             }
@@ -165,7 +164,7 @@ impl Writer<'_> {
             {
                 return None;
             }
-            BesideKind::NoncurrentVersions => return Some(self.expire_versions(beside)),
+            BesideKind::NoncurrentVersions => return self.expire_versions(),
             BesideKind::UnfinishedUploads => {
                 let details = format!(
                     "Object listings do not show their parts. The rules file aborts them after {UPLOAD_DAYS} days."
@@ -195,31 +194,39 @@ impl Writer<'_> {
         Some(Action { commands, ..Action::new(what, title, beside.month_nanousd, details) })
     }
 
-    fn expire_versions(&self, beside: &Beside) -> Action {
+    /// None: the rule would delete nothing yet.
+    fn expire_versions(&self) -> Option<Action> {
         let change = &self.advice.change;
-        let days = change.versions_days.unwrap_or(VERSION_DAYS);
+        let NoncurrentVersions {
+            expirable, proposed_days: days, locked_bytes, undated_bytes, ..
+        } = self.advice.noncurrent_versions;
+
+        let when = match self.provider {
+            Provider::Azure => format!(
+                "{days} days after it was written, so an old blob that is overwritten can be recovered only for about a day"
+            ),
+            Provider::Amazon | Provider::Google => {
+                format!("after it has been noncurrent for {days} days")
+            }
+        };
         let mut details = format!(
             "Overwritten and deleted objects can be recovered from these versions. The rule \
-             permanently deletes each one after it has been noncurrent for {days} days."
+             permanently deletes each one {when}. The saving excludes the versions that it keeps."
         );
-
-        let locked_bytes = i128::from(self.advice.noncurrent_versions.locked_bytes);
-        let locked_nanousd = beside.month_nanousd * locked_bytes / i128::from(beside.bytes.max(1));
         if locked_bytes > 0 {
-            details += &format!(" The saving excludes {} under Object Lock.", size(locked_bytes));
+            details +=
+                &format!(" It also excludes {} under Object Lock.", size(locked_bytes.into()));
         }
 
-        // A present rule with a filter may already expire the versions.
-        let is_at_most =
-            self.buckets().any(|bucket| change.present.filtered_versions_days(bucket).is_some());
-        let title = format!("Delete {}", beside.in_words());
-        let saving = beside.month_nanousd - locked_nanousd;
+        // A current rule may already expire the versions by their tags.
+        let has_tag_rule = change.present.rules.iter().any(|rule| rule.expires_tagged_versions);
+        let title = format!("Delete {}", Beside::of_noncurrent(expirable).in_words());
 
-        Action {
+        (expirable.versions > 0).then(|| Action {
             commands: self.set_rules(change.versions_days.is_none().then_some(days)),
-            is_at_most,
-            ..Action::new(ActionKind::NoncurrentVersions, title, saving, details)
-        }
+            is_at_most: has_tag_rule || undated_bytes > 0,
+            ..Action::new(ActionKind::NoncurrentVersions, title, expirable.month_nanousd, details)
+        })
     }
 
     fn buckets(&self) -> impl Iterator<Item = &str> {

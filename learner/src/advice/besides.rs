@@ -5,17 +5,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
-use vaultaire_proto::prices::exact::ExactAmount;
 
+use crate::advice::noncurrent::VersionSum;
 use crate::advice::survey::Survey;
 use crate::bill::ledger::Ledger;
-use crate::bill::present::tier_of;
 use crate::error::Error;
 use crate::lifecycle::change::UPLOAD_DAYS;
-use crate::logs::Log;
-use crate::logs::inventory_stats::InventoryStats;
 use crate::logs::requests::RequestKind;
 use crate::pricing::{ChargeKind, Meter};
 use crate::report::per_month;
@@ -47,17 +43,6 @@ pub struct Beside {
     pub month_nanousd: i128,
 }
 
-/// Noncurrent versions that an inventory lists. They are paid for, and no policy moves them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct NoncurrentVersions {
-    pub versions: u64,
-    pub bytes: u64,
-    pub month_nanousd: i128,
-    /// The bytes that no expiration can delete yet.
-    #[serde(skip)]
-    pub locked_bytes: u64,
-}
-
 /// The charges of each kind in the time of a log.
 pub struct Besides<'a> {
     survey: &'a Survey<'a>,
@@ -65,6 +50,11 @@ pub struct Besides<'a> {
 }
 
 impl Beside {
+    pub fn of_noncurrent(sum: VersionSum) -> Self {
+        let VersionSum { versions: count, bytes, month_nanousd } = sum;
+        Self { what: BesideKind::NoncurrentVersions, count, bytes, total_nanousd: 0, month_nanousd }
+    }
+
     /// For example `1,000 LIST requests`.
     pub fn in_words(&self) -> String {
         let (count, bytes) = (grouped(self.count.into()), size(self.bytes.into()));
@@ -80,46 +70,19 @@ impl Beside {
     }
 }
 
-impl NoncurrentVersions {
-    /// Computes their monthly cost, each in its own storage class.
-    pub fn of(book: &Book, stats: &InventoryStats) -> Result<Self, Error> {
-        let month = |(class, bytes): (&String, &u64)| {
-            book.for_bytes(book.tiers[tier_of(book, class)].storage, *bytes)
-        };
-        let month: ExactAmount = stats.noncurrent_classes.iter().map(month).sum();
-        let month_nanousd = book.rounded(month).ok_or(Error::TooLarge)?.0;
-        Ok(Self {
-            versions: stats.noncurrent_versions,
-            bytes: stats.noncurrent_bytes,
-            month_nanousd,
-            locked_bytes: 0,
-        })
-    }
-
-    pub fn count_locks(&mut self, log: &Log) {
-        let stats = &log.stats.inventory;
-        let buckets = stats.noncurrent_by_bucket.keys();
-        let locked = buckets.map(|bucket| stats.locked.noncurrent(bucket, log.last_s).bytes);
-
-        self.locked_bytes = locked.fold(0, u64::saturating_add).min(self.bytes);
-    }
-
-    pub fn beside(self) -> Option<Beside> {
-        let Self { versions: count, bytes, month_nanousd, .. } = self;
-        let what = BesideKind::NoncurrentVersions;
-        (count > 0).then_some(Beside { what, count, bytes, total_nanousd: 0, month_nanousd })
-    }
-}
-
 impl<'a> Besides<'a> {
     /// `sent_bytes` has the bytes that reads sent on each day.
     pub fn new(survey: &'a Survey<'a>, sent_bytes: &BTreeMap<u64, u128>) -> Self {
         let mut besides = Self { survey, kinds: BTreeMap::new() };
         besides.add_requests();
         besides.add_egress(sent_bytes);
-        besides.add_noncurrent_versions();
         besides.add_uploads();
         besides
+    }
+
+    /// `ledger` has their charges in the time of the log.
+    pub fn add_noncurrent_versions(&mut self, sum: VersionSum, ledger: Ledger<'a>) {
+        self.kinds.insert(BesideKind::NoncurrentVersions, (ledger, Beside::of_noncurrent(sum)));
     }
 
     pub fn ledgers(&self) -> impl Iterator<Item = &Ledger<'a>> {
@@ -133,9 +96,7 @@ impl<'a> Besides<'a> {
             let mut total_nanousd = 0;
             ledger.lines(|line| total_nanousd += line.amount.0)?;
             let month_nanousd = match beside.what {
-                BesideKind::NoncurrentVersions => {
-                    NoncurrentVersions::of(book, &self.survey.log.stats.inventory)?.month_nanousd
-                }
+                BesideKind::NoncurrentVersions => beside.month_nanousd,
                 BesideKind::UnfinishedUploads => {
                     let month = book.for_bytes(book.hot_tier().storage, beside.bytes);
                     book.rounded(month).ok_or(Error::TooLarge)?.0
@@ -144,7 +105,7 @@ impl<'a> Besides<'a> {
                     per_month(total_nanousd, self.survey.window.days())
                 }
             };
-            listed.extend((total_nanousd > 0).then_some(Beside {
+            listed.extend((total_nanousd > 0 || month_nanousd > 0).then_some(Beside {
                 total_nanousd,
                 month_nanousd,
                 ..*beside
@@ -217,23 +178,6 @@ impl<'a> Besides<'a> {
                 book.hot,
                 day * DAY_S,
                 amount,
-            );
-        }
-    }
-
-    /// It is unknown when these versions became noncurrent, so they are charged for the whole period.
-    fn add_noncurrent_versions(&mut self) {
-        let Survey { log, book, window, .. } = *self.survey;
-        let mut versions = log.stats.inventory.noncurrent_versions;
-        for (class, bytes) in &log.stats.inventory.noncurrent_classes {
-            let (tier, time) = (tier_of(book, class), window.from_s..window.until_s);
-            let ledger =
-                self.count(BesideKind::NoncurrentVersions, std::mem::take(&mut versions), *bytes);
-            ledger.charge_rent(
-                ChargeKind::Storage,
-                tier,
-                time,
-                book.rent(book.tiers[tier].storage, *bytes),
             );
         }
     }

@@ -7,6 +7,7 @@ use vaultaire_proto::prices::Book;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::advice::folders::Folders;
+use crate::advice::noncurrent::NoncurrentVersions;
 use crate::advice::plan::Bucket;
 use crate::advice::table::FolderCosts;
 use crate::advice::tree::Folder;
@@ -15,10 +16,13 @@ use crate::bill::present::tier_of;
 use crate::error::Error;
 use crate::lifecycle::Lifecycle;
 use crate::lifecycle::file::LifecycleFile;
+use crate::logs::classes::StorageClasses;
 use crate::logs::inventory_stats::InventoryStats;
 use crate::logs::listings::{BUCKETS_MAX, Listing, Listings};
 use crate::logs::read_stats::ReadStats;
-use crate::logs::versions::VersionSorter;
+use crate::logs::versions::collector::{RowPlace, VersionCollector};
+use crate::logs::versions::evidence::RowKind;
+use crate::options::Options;
 
 /// How many names are remembered to find objects that are listed twice.
 const NAMES_MAX: usize = 1 << 20;
@@ -44,7 +48,9 @@ pub struct Census<'a> {
     tiers: Vec<usize>,
     names: HashSet<u64>,
     repeated: u64,
-    former: VersionSorter,
+    versions: VersionCollector,
+    /// The names of the classes in `versions`.
+    version_classes: StorageClasses,
     /// The error that prevented a row from being counted. No later row is counted.
     storage_error: Option<Error>,
     stats: InventoryStats,
@@ -66,16 +72,30 @@ impl<'a> Census<'a> {
             tiers: Vec::new(),
             names: HashSet::new(),
             repeated: 0,
-            former: VersionSorter::default(),
+            versions: VersionCollector::new(usize::MAX),
+            version_classes: StorageClasses::default(),
             storage_error: None,
             stats: InventoryStats::default(),
         }
     }
 
-    /// Fails if the sums cannot be trusted.
-    pub(super) fn checked_stats(&mut self) -> Result<ReadStats, Error> {
+    /// Completes the statistics, so it comes before `checked_stats`.
+    pub(super) fn noncurrent_versions(
+        &mut self,
+        options: &Options,
+    ) -> Result<NoncurrentVersions, Error> {
         self.check_room()?;
-        std::mem::take(&mut self.former).sum_up(&mut self.stats)?;
+
+        let versions = std::mem::replace(&mut self.versions, VersionCollector::new(1));
+        let classes = &self.version_classes;
+        let history = versions.finish_without_log(self.today_s, classes, &mut self.stats)?;
+
+        let rules: Vec<&Lifecycle> = self.buckets.iter().map(|(_, rules)| rules).collect();
+        NoncurrentVersions::of_inventory(&history, classes, &rules, self.book, options)
+    }
+
+    /// Fails if the sums cannot be trusted.
+    pub(super) fn checked_stats(&self) -> Result<ReadStats, Error> {
         match (self.buckets.len(), self.repeated) {
             (0, _) => Err(Error::NothingListed),
             (_, objects @ 1..) if self.names.len() >= NAMES_MAX => {
@@ -123,6 +143,14 @@ impl<'a> Census<'a> {
         Some((number, folder))
     }
 
+    fn add_version(&mut self, kind: RowKind, listing: Listing<'_>) {
+        let Some((bucket, _)) = self.place(listing.bucket, "") else { return };
+
+        let class = listing.class.and_then(|name| self.version_classes.number(name));
+        let place = RowPlace { bucket, object: None, class };
+        self.storage_error = self.versions.add_listed(kind, listing, place).err();
+    }
+
     /// Counts an object of a class, and returns its tier.
     fn count_class(&mut self, class: &str) -> usize {
         let place = match self.classes.iter().position(|(name, _)| name == class) {
@@ -147,9 +175,14 @@ impl Listings for Census<'_> {
     fn begin_table(&mut self, listed_s: Option<u64>) {
         self.stats.tables += 1;
         self.listed_s = listed_s.unwrap_or(self.today_s);
+        self.versions.begin_table(listed_s);
     }
 
     fn add_current(&mut self, listing: Listing<'_>) {
+        if listing.version.is_some() {
+            self.add_version(RowKind::Current, listing);
+        }
+
         let Listing { key, size_bytes, written_s, .. } = listing;
         let Some((bucket, folder)) = self.place(listing.bucket, key) else { return };
         let name = xxh3_64_with_seed(key.as_bytes(), bucket.into());
@@ -172,9 +205,11 @@ impl Listings for Census<'_> {
     }
 
     fn add_noncurrent(&mut self, listing: Listing<'_>) {
-        if self.place(listing.bucket, "").is_some() {
-            self.storage_error = self.former.push(listing, self.stats.tables).err();
-        }
+        self.add_version(RowKind::Noncurrent, listing);
+    }
+
+    fn add_delete_marker(&mut self, marker: Listing<'_>) {
+        self.add_version(RowKind::DeleteMarker, marker);
     }
 
     fn check_room(&mut self) -> Result<(), Error> {

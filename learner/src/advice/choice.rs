@@ -9,7 +9,8 @@ use crate::advice::schedules::Schedule;
 use crate::advice::tree::Folder;
 use crate::advice::usage::SIZES_BYTES;
 use crate::lifecycle::change::Change;
-use crate::lifecycle::json;
+use crate::lifecycle::{Transition, json};
+use crate::pricing::idle_price;
 use crate::provider::Provider;
 
 /// The minimum saving of a new rule, and of a change to current rules, as a share of the objects' cost without any
@@ -75,6 +76,7 @@ impl<'a> Chooser<'a, '_> {
                 .all()
                 .flat_map(|folder| self.evidence.subjects(&pick.bucket.rules, folder));
             let movers = subjects.flat_map(|subject| subject.movers().collect::<Vec<_>>());
+            let movers = movers.filter(|origin| !self.ends_colder(*origin, pick.schedule));
             replaced.extend(movers.filter(|origin| droppable.contains(origin)));
         }
         if replaced == adding.dropped {
@@ -89,6 +91,14 @@ impl<'a> Chooser<'a, '_> {
         let margin = if adding.picks.iter().any(overlaps) { -SCHEDULE_SHARE } else { CHANGE_SHARE };
         let is_better = replacing.worth > adding.worth + margin * unruled;
         if is_better && !replacing.picks.is_empty() { replacing } else { adding }
+    }
+
+    /// Whether a current rule reaches a colder class than a schedule. Its saving may come after the year that is forecast.
+    fn ends_colder(self, origin: usize, schedule: &[Transition]) -> bool {
+        let price = |tier: usize| idle_price(&self.evidence.book.tiers[tier]);
+        let new_price = schedule.iter().map(|transition| price(transition.tier)).min();
+
+        self.base.present.rules[origin].tiers().any(|tier| Some(price(tier)) < new_price)
     }
 
     fn subjects(self, buckets: &'a [Bucket]) -> impl Iterator<Item = Subject<'a>> {

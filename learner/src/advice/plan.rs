@@ -7,7 +7,7 @@ use vaultaire_proto::prices::Book;
 use crate::advice::tree::Folder;
 use crate::advice::usage::SIZES_BYTES;
 use crate::lifecycle::change::{NamedTransition, NewRule};
-use crate::lifecycle::{Lifecycle, Rule, Transition, bytes_min};
+use crate::lifecycle::{Lifecycle, Transition, bytes_min};
 
 /// A bucket with its folders and its present rules.
 #[derive(Debug)]
@@ -56,21 +56,6 @@ impl Pick<'_> {
 }
 
 impl<'a> Plan<'a> {
-    /// All rules of a bucket under the new file.
-    pub fn rules(&self, book: &Book, bucket: &Bucket) -> Lifecycle {
-        let kept =
-            bucket.rules.rules.iter().map(|rule| match self.dropped.contains(&rule.origin) {
-                true => Rule { transitions: Vec::new(), ..rule.clone() },
-                false => rule.clone(),
-            });
-        let added =
-            self.picks.iter().filter(|pick| std::ptr::eq(pick.bucket, bucket)).map(|pick| {
-                let NewRule { prefix, larger_than, .. } = pick.rule(book);
-                Rule { prefix, larger_than, transitions: pick.schedule.to_vec(), ..Rule::default() }
-            });
-        Lifecycle { rules: kept.chain(added).collect(), archives_small: false }
-    }
-
     /// All folders of a bucket, each with the new rule that covers it.
     pub fn covered<'b>(&self, bucket: &'b Bucket) -> Vec<(&'b Folder, Option<&Pick<'a>>)> {
         let (mut covered, mut left) = (Vec::new(), vec![(&bucket.root, None)]);

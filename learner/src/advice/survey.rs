@@ -16,14 +16,20 @@ use crate::advice::tree::Folder;
 use crate::advice::usage::{FolderUsage, Period};
 use crate::bill::ledger::Ledger;
 use crate::bill::present::{Course, Present};
+use crate::bill::retention::Retention;
+use crate::bill::stored::{CurrentVersions, Replay, StoredVersion};
 use crate::error::Error;
 use crate::lifecycle::Lifecycle;
 use crate::logs::access::LoggedOperation;
+use crate::logs::accesses::AccessShare;
+use crate::logs::unlogged::UnloggedShare;
+use crate::logs::versions::history::KeyVersions;
 use crate::logs::{Log, ObjectFacts};
 use crate::objects::history::{self, Life, TierStep, Window};
 use crate::options::Options;
 use crate::pricing::{Itinerary, Meter, Prices, Total, charge_moves};
 use crate::shares;
+use crate::spill::spool::Lookahead;
 
 /// A log ends in a burst if its last days read this multiple of the usual daily bytes, and at least this fraction of
 /// all bytes.
@@ -36,6 +42,7 @@ pub struct Survey<'a> {
     pub book: &'a Book,
     pub options: &'a Options,
     pub present: Present<'a>,
+    retention: Retention<'a>,
     /// The billed period, and the period from which access rates are derived.
     pub window: Window,
     pub period: Period,
@@ -53,21 +60,29 @@ pub struct Found<'a> {
 }
 
 /// An object version, with its tiers under the current rules.
-pub struct Version<'a> {
-    pub bucket: u32,
+struct Version<'a> {
+    bucket: u32,
     key: &'a str,
     folder: usize,
     /// Its write time is unknown.
     is_undated: bool,
-    pub life: &'a Life,
-    pub course: &'a Course,
+    life: &'a Life,
+    course: &'a Course,
 }
 
-impl Version<'_> {
-    /// At what age the current rules expire it.
-    pub fn expires_days(&self, present: &Present<'_>) -> Option<u32> {
-        present.rules[self.bucket as usize].expires_days(self.key, self.life.size_bytes)
-    }
+/// The keys of one thread.
+struct Share<'a> {
+    index: usize,
+    logged: AccessShare<'a>,
+    unlogged: UnloggedShare<'a>,
+}
+
+#[derive(Clone, Copy)]
+struct KeySource {
+    /// None: only an inventory has the key, and it has no number.
+    object: Option<u32>,
+    /// Whether its first version comes from an inventory.
+    is_listed: bool,
 }
 
 impl Found<'_> {
@@ -94,11 +109,13 @@ impl<'a> Survey<'a> {
             let object = object?;
             folders.add(object.bucket, &object.key);
         }
+        let present = Present::new(log, book, &options.present_rules);
         Ok(Self {
             log,
             book,
             options,
-            present: Present::new(log, book, &options.present_rules),
+            retention: Retention::observe(log, &present.rules)?,
+            present,
             window,
             period: Period::new(
                 book,
@@ -112,6 +129,11 @@ impl<'a> Survey<'a> {
 
     pub fn ledger(&self) -> Ledger<'_> {
         Ledger::new(self.book, &self.ticks, self.window)
+    }
+
+    pub fn replay(&self) -> Replay<'_> {
+        let Self { log, book, present, retention, window, .. } = self;
+        Replay { log, book, present, retention, window: *window }
     }
 
     pub fn sum_up(&self) -> Result<(Vec<Bucket>, Found<'_>), Error> {
@@ -189,7 +211,9 @@ impl<'a> Survey<'a> {
         planned: &[Lifecycle],
         folders: &mut [FolderCosts],
     ) -> Result<i128, Error> {
-        if planned == self.present.rules {
+        if planned.iter().map(|one| &one.rules).eq(self.present.rules.iter().map(|one| &one.rules))
+            && self.present.rules.iter().all(|one| !one.archives_small)
+        {
             return Ok(0);
         }
         let nothing = || vec![ExactAmount::ZERO; folders.len()];
@@ -212,7 +236,7 @@ impl<'a> Survey<'a> {
 
     /// The moves of a version if `rules` had replaced those of its bucket when charging began. `life` is
     /// the part of the version that is charged. None: the rules do the same with it.
-    pub fn itinerary_under(
+    fn itinerary_under(
         &self,
         rules: &Lifecycle,
         version: &Version<'_>,
@@ -232,6 +256,11 @@ impl<'a> Survey<'a> {
         Some(steps.into())
     }
 
+    /// `life` is the part of a version that is charged.
+    pub fn charge_version(&self, life: &Life, itinerary: &Itinerary, meter: &mut impl Meter) {
+        self.charge((life, &self.book.cards(life.size_bytes)), itinerary, meter);
+    }
+
     fn charge(
         &self,
         (life, cards): (&Life, &[ObjectPrices]),
@@ -249,44 +278,103 @@ impl<'a> Survey<'a> {
         total.amount
     }
 
-    /// Calls `add` with every version. Returns the accumulator of each thread.
-    pub fn each_version<T: Send>(
+    /// Calls `add` with every version while it is current. Returns the accumulator of each thread.
+    fn each_version<T: Send>(
         &self,
         nothing: impl Fn() -> T + Sync,
         add: impl Fn(&mut T, Version<'_>) + Sync,
     ) -> Result<Vec<T>, Error> {
-        let (log, threads, until_s) = (self.log, self.options.threads.get(), self.window.until_s);
-        let shares: Vec<_> =
-            log.accesses.shares(threads).into_iter().zip(log.unlogged.shares(threads)).collect();
-        shares::map_shares(&shares, |(logged, unlogged)| {
+        shares::map_shares(&self.shares(), |share| {
             let mut sums = nothing();
-            let mut show = |facts: ObjectFacts<'_>, lives: &mut [Life], is_listed: bool| {
-                let courses = self.present.place(&facts, lives, self.window.from_s);
-                let (bucket, key, folder) =
-                    (facts.bucket, facts.key, self.folders.of(facts.bucket, facts.key));
-                for (life, course) in lives.iter().zip(&courses) {
-                    let is_dated = life.is_new || (is_listed && life.created_s < log.first_s);
+
+            self.each_key(share, |current, source| {
+                let ObjectFacts { bucket, key, .. } = *current.facts;
+                let folder = self.folders.of(bucket, key);
+
+                for (life, course) in current.lives.iter().zip(current.courses) {
+                    let is_dated =
+                        life.is_new || (source.is_listed && life.created_s < self.log.first_s);
                     add(
                         &mut sums,
                         Version { bucket, key, folder, is_undated: !is_dated, life, course },
                     );
                 }
-            };
-            let mut objects = logged.objects();
-            while let Some(accesses) = objects.next_object()? {
-                let (first, mut lives) = (accesses[0], history::lives(log, until_s, accesses)?);
-                show(
-                    log.facts(first.object),
-                    &mut lives,
-                    first.operation == LoggedOperation::Listed,
-                );
-            }
-            for object in unlogged.objects() {
-                let object = object?;
-                let life = history::unlogged_life(log, until_s, &object);
-                show(log.facts_of_unlogged(&object), &mut [life], true);
+                Ok(())
+            })?;
+            Ok(sums)
+        })
+    }
+
+    /// The same with every version until its permanent deletion, including those that were never current in the log.
+    pub fn each_stored_version<T: Send>(
+        &self,
+        nothing: impl Fn() -> T + Sync,
+        add: impl Fn(&mut T, &StoredVersion<'_>) + Sync,
+    ) -> Result<Vec<T>, Error> {
+        let shares = self.shares();
+        let replay = self.replay();
+
+        shares::map_shares(&shares, |share| {
+            let mut sums = nothing();
+            let mut add = |version: &StoredVersion<'_>| add(&mut sums, version);
+            let mut known = Lookahead::new(self.log.versions.of_accessed_keys())?;
+
+            self.each_key(share, |current, source| {
+                let mut own: Option<KeyVersions> = None;
+                while let Some(key) = known.next_if(|key| Some(key.object) <= source.object)? {
+                    own = Some(key).filter(|key| Some(key.object) == source.object);
+                }
+
+                replay.versions(current, own.as_ref(), &mut add);
+                Ok(())
+            })?;
+
+            for (index, key) in self.log.versions.of_other_keys().enumerate() {
+                let key = key?;
+                if index % shares.len() == share.index {
+                    replay.noncurrent_versions(&key, &mut add);
+                }
             }
             Ok(sums)
         })
+    }
+
+    fn shares(&self) -> Vec<Share<'a>> {
+        let threads = self.options.threads.get();
+        let both =
+            self.log.accesses.shares(threads).into_iter().zip(self.log.unlogged.shares(threads));
+
+        both.enumerate()
+            .map(|(index, (logged, unlogged))| Share { index, logged, unlogged })
+            .collect()
+    }
+
+    fn each_key(
+        &self,
+        share: &Share<'_>,
+        mut add: impl FnMut(CurrentVersions<'_>, KeySource) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let log = self.log;
+        let until_s = self.window.until_s;
+        let mut place = |facts: ObjectFacts<'_>, lives: &mut [Life], source: KeySource| {
+            let courses = self.present.place(&facts, lives, self.window.from_s);
+            add(CurrentVersions { facts: &facts, lives, courses: &courses }, source)
+        };
+
+        let mut objects = share.logged.objects();
+        while let Some(accesses) = objects.next_object()? {
+            let first = accesses[0];
+            let is_listed = first.operation == LoggedOperation::Listed;
+            let source = KeySource { object: Some(first.object), is_listed };
+            place(log.facts(first.object), &mut history::lives(log, until_s, accesses)?, source)?;
+        }
+
+        for object in share.unlogged.objects() {
+            let object = object?;
+            let life = history::unlogged_life(log, until_s, &object);
+            let source = KeySource { object: None, is_listed: true };
+            place(log.facts_of_unlogged(&object), &mut [life], source)?;
+        }
+        Ok(())
     }
 }

@@ -86,12 +86,10 @@ impl<'a> Present<'a> {
             let first_s = first_s.filter(|at_s| is_listed && life.created_s <= *at_s);
             self.expire(facts, life, first_s.or(listed_s));
 
-            let course = self.course(facts, life, listed_s);
-            let tier = match life.is_new && life.from_s >= from_s {
-                true => course.uploaded,
-                false => course.tier_at(life.from_s.max(from_s)),
-            };
-            life.present = (tier != self.book.hot).then_some(tier);
+            let rules = &self.rules[facts.bucket as usize];
+            let due = rules.due_steps(self.book, facts.key, life.size_bytes, life.created_s);
+            let course = self.course(facts, life, due, listed_s);
+            life.present = self.starting_tier(&course, life, from_s);
             course
         };
         lives.iter_mut().enumerate().map(place).collect()
@@ -112,15 +110,24 @@ impl<'a> Present<'a> {
         }
     }
 
-    /// `listed_s` is when an inventory listed this version, at the earliest.
-    fn course(&self, facts: &ObjectFacts<'_>, life: &Life, listed_s: Option<u64>) -> Course {
+    /// The tier of a version when billing begins at `from_s`. None: the hot tier.
+    pub fn starting_tier(&self, course: &Course, life: &Life, from_s: u64) -> Option<usize> {
+        let is_new = life.is_new && life.from_s >= from_s;
+        let tier = if is_new { course.uploaded } else { course.tier_at(life.from_s.max(from_s)) };
+
+        (tier != self.book.hot).then_some(tier)
+    }
+
+    /// `due` has the transitions of the current rules. `listed_s` is when an inventory listed this version, at the
+    /// earliest.
+    pub fn course(
+        &self,
+        facts: &ObjectFacts<'_>,
+        life: &Life,
+        due: Vec<TierStep>,
+        listed_s: Option<u64>,
+    ) -> Course {
         let (book, log) = (self.book, self.log);
-        let transitions =
-            self.rules[facts.bucket as usize].transitions(book, facts.key, life.size_bytes);
-        let due = transitions
-            .iter()
-            .map(|one| TierStep { at_s: due_s(life.created_s, one.days), tier: one.tier });
-        let due: Vec<TierStep> = due.collect();
         let told = || {
             facts
                 .moves

@@ -14,13 +14,12 @@ use crate::hosting::cache::{self, Cache};
 use crate::hosting::charges::{
     MONTH_DAYS, OWN_GIGABYTE, amount, egress_in_days, for_bytes, month_egress, rent,
 };
-use crate::hosting::noncurrent::Noncurrent;
+use crate::hosting::destination::Destination;
+use crate::hosting::features::age_transitions;
 use crate::hosting::option::{self, Costs, Feature, HostingOption, Kind};
-use crate::hosting::workload::{
-    Destination, Quantities, Workload, age_transitions, cheapest_price,
-};
+use crate::hosting::quantities::Quantities;
+use crate::hosting::workload::{Workload, cheapest_price};
 use crate::hosting::{Inputs, providers};
-use crate::lifecycle::Transition;
 use crate::logs::requests::RequestKind;
 use crate::provider::Provider;
 use crate::report::ByKind;
@@ -39,7 +38,6 @@ const CACHE_STEP_BYTES: u64 = 1 << 30;
 pub struct Estimator<'a> {
     inputs: Inputs<'a>,
     workload: &'a Workload<'a>,
-    noncurrent: Noncurrent<'a>,
     /// What the current provider charges for reading and deleting all objects, and for keeping the locked ones, without egress.
     removal_fees: f64,
 }
@@ -51,57 +49,57 @@ impl<'a> Estimator<'a> {
         }
 
         let fees = inputs.book.rounded(workload.remaining.fees).ok_or(Error::TooLarge)?;
-        let noncurrent = Noncurrent::new(inputs, workload);
-        let removal_fees = fees.0 as f64 + noncurrent.reading_fees() + locked_storage(inputs);
-        Ok(Self { inputs, workload, noncurrent, removal_fees })
+        let removal_fees = fees.0 as f64 + locked_storage(inputs);
+        Ok(Self { inputs, workload, removal_fees })
     }
 
-    /// The options at the current provider that need no cluster. The first option is to change nothing.
-    pub fn provider_features(&self) -> Vec<HostingOption> {
-        let Inputs { book, advice, .. } = self.inputs;
-        let feature = |name: &str, description: String, feature: Feature, bill: ByKind| {
-            let costs = self.with_feature(feature, bill);
-            HostingOption::new(name, description, Kind::Feature(feature), costs)
-        };
-
-        let description = format!("{}, unchanged", book.provider);
-        let mut options =
-            vec![feature(option::STAY, description, Feature::Stay, self.workload.current)];
-        if advice.rules_provider.is_none() {
-            return options;
-        }
-
-        let description = format!("{} with the recommended lifecycle rules", book.provider);
-        let bill = self.workload.with_rules;
-        options.push(feature(option::LIFECYCLE_RULES, description, Feature::LifecycleRules, bill));
-
-        if let Some((tier, bill)) = self.workload.with_intelligent_tiering {
-            let description = format!("{} with {}", book.provider, book.tiers[tier].name);
-            let automatic = Feature::IntelligentTiering(tier);
-            options.push(feature(option::INTELLIGENT_TIERING, description, automatic, bill));
-        }
-        options
-    }
-
-    /// The common rule that moves objects by age. Only a log of `days_needed` shows what it costs.
-    pub fn age_rule(&self, days_needed: u64) -> Option<HostingOption> {
+    /// The options at the current provider that need no cluster. The first option is to change nothing. Only a log of
+    /// `days_needed` shows what the age rule costs.
+    pub fn provider_features(&self, days_needed: u64) -> Vec<HostingOption> {
         let book = self.inputs.book;
-        let costs = self.with_feature(Feature::AgeRule, self.workload.with_age_rule?);
 
-        let transitions = age_transitions(self.inputs).into_iter().map(|transition| {
-            format!("{} after {}", book.tiers[transition.tier].name, days(transition.days.into()))
-        });
-        let transitions: Vec<String> = transitions.collect();
-        let description = format!("{} with {}", book.provider, transitions.join(" and "));
+        let options = self.workload.features.iter().map(|found| {
+            let (name, description) = self.describe(found.feature);
+            let costs = self.at_current_provider(found.bill);
 
-        let objection = (self.workload.days < days_needed).then(|| {
-            format!("a log of less than {} does not show its retrieval fees", days(days_needed))
+            let is_unproven = found.feature == Feature::AgeRule && self.workload.days < days_needed;
+            let objection = is_unproven.then(|| {
+                format!("a log of less than {} does not show its retrieval fees", days(days_needed))
+            });
+
+            HostingOption {
+                objection,
+                growth_month_nanousd: amount(rent(book, found.growth_price, self.growth_bytes())),
+                ..HostingOption::new(name, description, Kind::Feature(found.feature), costs)
+            }
         });
-        let kind = Kind::Feature(Feature::AgeRule);
-        Some(HostingOption {
-            objection,
-            ..HostingOption::new(option::AGE_RULE, description, kind, costs)
-        })
+        options.collect()
+    }
+
+    /// The name and the description of an option.
+    fn describe(&self, feature: Feature) -> (&'static str, String) {
+        let book = self.inputs.book;
+        let with = |rules: &str| format!("{} with {rules}", book.provider);
+
+        match feature {
+            Feature::Stay => (option::STAY, format!("{}, unchanged", book.provider)),
+            Feature::LifecycleRules => {
+                (option::LIFECYCLE_RULES, with("the recommended lifecycle rules"))
+            }
+            Feature::IntelligentTiering(tier) => {
+                (option::INTELLIGENT_TIERING, with(&book.tiers[tier].name))
+            }
+            Feature::AgeRule => {
+                let transitions = age_transitions(self.inputs).into_iter().map(|transition| {
+                    format!(
+                        "{} after {}",
+                        book.tiers[transition.tier].name,
+                        days(transition.days.into())
+                    )
+                });
+                (option::AGE_RULE, with(&transitions.collect::<Vec<_>>().join(" and ")))
+            }
+        }
     }
 
     /// A month at the current provider if all data that lives long enough were in its cheapest class, without any fee.
@@ -113,17 +111,22 @@ impl<'a> Estimator<'a> {
         let storage = rent(book, price, self.workload.all.stored_bytes(spans));
         let surcharge =
             self.workload.short_lived_surcharge as f64 / (spans.storage_days * DAY_S as f64);
-        let noncurrent = self.noncurrent_month_min();
-        amount(storage + rent(book, NanoUsd(1), surcharge) + noncurrent + self.current_egress())
+        amount(storage + rent(book, NanoUsd(1), surcharge) + self.current_egress())
     }
 
     /// The cheapest month without a cluster: under any simulated policy, or after the first moves.
     pub fn staying_month_min(&self) -> Option<i128> {
+        let month = |bill: ByKind| self.at_current_provider(bill).monthly().iter().sum::<i128>();
+
+        // Policies move only current objects.
+        let current = self.inputs.advice.logged.as_ref().map(|logged| logged.today.by_kind);
+        let noncurrent_month =
+            month(self.workload.with_expiration) - month(current.unwrap_or_default());
+
         let simulated = self.inputs.report.into_iter().flat_map(|report| &report.policies);
         let months = simulated
             .filter(|(name, _)| !policies::needs_vaultaire(name))
-            .map(|(_, bill)| self.at_current_provider(bill.by_kind, self.noncurrent.month(&[])))
-            .map(|costs| costs.monthly().iter().sum());
+            .map(|(_, bill)| month(bill.by_kind) + noncurrent_month);
 
         months.chain(self.settled_month()).min()
     }
@@ -146,35 +149,7 @@ impl<'a> Estimator<'a> {
     fn settled_month(&self) -> Option<i128> {
         let others = amount(self.other_requests(self.inputs.book) + self.current_egress());
 
-        Some(self.workload.settled_month_nanousd? + amount(self.noncurrent_month_min()) + others)
-    }
-
-    /// The later monthly cost of noncurrent versions, under the transitions that suit them best.
-    fn noncurrent_month_min(&self) -> f64 {
-        let automatic = self.workload.with_intelligent_tiering;
-        let automatic = automatic.map(|(tier, _)| Feature::IntelligentTiering(tier));
-        let features = [Feature::LifecycleRules, Feature::AgeRule].into_iter().chain(automatic);
-
-        let months = features
-            .map(|feature| self.noncurrent.settled_month(&self.noncurrent_transitions(feature)));
-        months.fold(f64::INFINITY, f64::min)
-    }
-
-    fn with_feature(&self, feature: Feature, bill: ByKind) -> Costs {
-        let noncurrent_month = if feature == Feature::Stay {
-            self.inputs.advice.noncurrent_versions.month_nanousd as f64
-        } else {
-            self.noncurrent.month(&self.noncurrent_transitions(feature))
-        };
-        self.at_current_provider(bill, noncurrent_month)
-    }
-
-    fn noncurrent_transitions(&self, feature: Feature) -> Vec<Transition> {
-        match feature {
-            Feature::Stay | Feature::LifecycleRules => Vec::new(),
-            Feature::IntelligentTiering(tier) => vec![Transition { days: 0, tier }],
-            Feature::AgeRule => age_transitions(self.inputs),
-        }
+        Some(self.workload.settled_month_nanousd? + others)
     }
 
     /// None: the policy of a cluster was not simulated, or the provider has no storage classes for it.
@@ -196,7 +171,9 @@ impl<'a> Estimator<'a> {
         let listings = background::listings(book, self.cloud_use(uploads));
         let retained_bytes = self.retained_bytes(self.workload.deleted_bytes);
 
-        let mut costs = self.at_current_provider(bill.by_kind, self.noncurrent.month(&[]));
+        let mut costs = self.at_current_provider(bill.by_kind);
+        costs.storage_nanousd +=
+            self.at_current_provider(self.workload.noncurrent_in_cluster).storage_nanousd;
         costs.storage_nanousd += amount(rent(book, hot.storage, retained_bytes));
         costs.requests_nanousd += amount(backups + listings);
         costs.servers_nanousd = assumptions.cluster_month_nanousd();
@@ -277,12 +254,13 @@ impl<'a> Estimator<'a> {
 
         let options = direct.map(|(destination, split)| {
             let book = destination.book;
-            let mut costs = self.at_destination(destination, &split.cloud, self.noncurrent.bytes());
+            let mut costs = self.at_destination(destination, &split.cloud);
             costs.requests_nanousd += amount(self.other_requests(book));
 
             let description = format!("{}, {}", book.provider, destination.class().name);
             HostingOption {
                 objection: self.egress_objection(book, &split.cloud),
+                growth_month_nanousd: self.growth_at(destination),
                 ..HostingOption::new(&book.name, description, Kind::Provider, costs)
             }
         });
@@ -298,14 +276,14 @@ impl<'a> Estimator<'a> {
     }
 
     /// `bill` covers the whole period. Its egress is replaced, so that all options share one assumption.
-    fn at_current_provider(&self, bill: ByKind, noncurrent_month: f64) -> Costs {
+    fn at_current_provider(&self, bill: ByKind) -> Costs {
         let book = self.inputs.book;
         let storage = bill.storage + bill.early_delete + bill.monitoring + bill.restore_copy;
         let storage = storage as f64 * MONTH_DAYS / self.workload.spans.storage_days;
         let requests = self.monthly((bill.requests + bill.retrieval + bill.transitions) as f64);
 
         Costs {
-            storage_nanousd: amount(storage + noncurrent_month),
+            storage_nanousd: amount(storage),
             requests_nanousd: amount(requests + self.other_requests(book)),
             egress_nanousd: amount(self.current_egress()),
             ..Costs::default()
@@ -313,16 +291,11 @@ impl<'a> Estimator<'a> {
     }
 
     /// No client is in the network of the destination, so every read from there is egress.
-    fn at_destination(
-        &self,
-        destination: &Destination<'_>,
-        cloud: &Quantities,
-        noncurrent_bytes: f64,
-    ) -> Costs {
+    fn at_destination(&self, destination: &Destination<'_>, cloud: &Quantities) -> Costs {
         let book = destination.book;
         let class = destination.class();
 
-        let stored_bytes = cloud.stored_bytes(self.workload.spans) + noncurrent_bytes;
+        let stored_bytes = cloud.stored_bytes(self.workload.spans);
         let billed_bytes = stored_bytes.max(providers::account_bytes_min(book) as f64);
         let requests = cloud.puts as f64 * class.requests.put.0 as f64
             + cloud.gets as f64 * class.requests.get.0 as f64
@@ -418,7 +391,16 @@ impl<'a> Estimator<'a> {
 
     /// The average over the period.
     fn stored_bytes(&self) -> f64 {
-        self.workload.all.stored_bytes(self.workload.spans) + self.noncurrent.bytes()
+        self.workload.all.stored_bytes(self.workload.spans)
+    }
+
+    /// What growth adds to that average during the months of the ranking.
+    fn growth_bytes(&self) -> f64 {
+        self.workload.growth.added_bytes(self.workload.window, self.inputs.assumptions.months)
+    }
+
+    fn growth_at(&self, destination: &Destination<'_>) -> i128 {
+        amount(rent(destination.book, destination.class().storage, self.growth_bytes()))
     }
 
     fn cloud_use(&self, uploads: u128) -> CloudUse {
@@ -441,17 +423,16 @@ impl<'a> Estimator<'a> {
     }
 
     fn moved_bytes(&self) -> f64 {
-        self.workload.remaining.bytes as f64 + self.noncurrent.bytes()
+        self.workload.remaining.bytes as f64
     }
 
-    /// The parts in which a cluster uploads all data. Noncurrent versions are taken to be like the current ones.
+    /// The parts in which a cluster uploads all data.
     fn moved_parts(&self) -> f64 {
-        let remaining = self.workload.remaining;
-        remaining.parts as f64 * self.moved_bytes() / (remaining.bytes as f64).max(1.0)
+        self.workload.remaining.parts as f64
     }
 
     fn moved_objects(&self) -> f64 {
-        self.workload.remaining.objects as f64 + self.noncurrent.versions()
+        self.workload.remaining.objects as f64
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::hosting::Inputs;
 use crate::hosting::option::{self, HostingOption};
 use crate::hosting::workload::Workload;
+use crate::logs::versions::buckets::BucketVersions;
 use crate::text::{days, share, size};
 
 /// The result carries a note if the log covers less than this share of its days.
@@ -49,6 +50,14 @@ pub fn about_options(inputs: Inputs<'_>, options: &[HostingOption]) -> Vec<Strin
         );
     }
 
+    if log.stats.inventory.has_older_manifests {
+        notes.push(
+            "Of the inventories in a directory, only the newest of each bucket was read. To count the \
+             objects that expired during the log, pass the manifest from its start with another --inventory."
+                .to_owned(),
+        );
+    }
+
     let locked = log.stats.inventory.locked.after(log.last_s);
     let locked_bytes: i128 = locked.map(|(_, _, bytes)| i128::from(bytes)).sum();
     if locked_bytes > 0 {
@@ -59,7 +68,7 @@ pub fn about_options(inputs: Inputs<'_>, options: &[HostingOption]) -> Vec<Strin
         ));
     }
 
-    if advice.noncurrent_versions.versions > 0 {
+    if log.versions.has_versioned_bucket() {
         notes.push(
             "A move with rclone, as to another provider, copies neither noncurrent versions nor Object Lock.".to_owned(),
         );
@@ -75,6 +84,15 @@ pub fn about_options(inputs: Inputs<'_>, options: &[HostingOption]) -> Vec<Strin
                     .to_owned()
             }
         });
+    }
+
+    let is_unlisted = |facts: &BucketVersions| facts.is_versioned && facts.inventories_s.is_empty();
+    if log.versions.buckets.values().any(is_unlisted) {
+        notes.push(
+            "A bucket is versioned, but no inventory lists its noncurrent versions. Those from before \
+             the log are missing from every amount. Add an inventory with all versions."
+                .to_owned(),
+        );
     }
 
     let has_tiering = options.iter().any(|option| option.name == option::TIERING);

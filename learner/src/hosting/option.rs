@@ -47,6 +47,9 @@ pub struct HostingOption {
     pub ranked_cost_nanousd: i128,
     /// From 1, by that cost. Options with an objection come last.
     pub rank: usize,
+    /// What an average month of the ranking costs in addition if the data keeps growing as in the log.
+    #[serde(skip)]
+    pub growth_month_nanousd: i128,
     pub redundancy: String,
     /// The failures that lose no objects. The text continues "survives".
     pub survives: String,
@@ -142,6 +145,7 @@ impl HostingOption {
             payback_against_staying_months: None,
             ranked_cost_nanousd: 0,
             rank: 0,
+            growth_month_nanousd: 0,
             redundancy: if is_moved { "provider's" } else { "as today" }.to_owned(),
             survives: survives.to_owned(),
             needs_vaultaire,
@@ -166,6 +170,11 @@ impl HostingOption {
     /// The cost of some months, with the exit fee.
     pub fn total_nanousd(&self, months: u32) -> i128 {
         self.month_nanousd * i128::from(months) + self.costs.exit_fee_nanousd
+    }
+
+    /// The same if the data keeps growing as in the log.
+    pub(super) fn growing_total_nanousd(&self, months: u32) -> i128 {
+        self.total_nanousd(months) + self.growth_month_nanousd * i128::from(months)
     }
 
     /// Compared with the cheapest way of staying.

@@ -3,6 +3,7 @@
 
 mod ranking;
 mod setups;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -13,6 +14,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use super::*;
 use crate::advice::actions::{Action, ActionKind};
 use crate::bill::decisions::RecordingOptions;
+use crate::lifecycle::Lifecycle;
 use crate::lifecycle::file::LifecycleFile;
 use crate::progress::Progress;
 use crate::simulator::simulate;
@@ -42,7 +44,10 @@ impl Simulation {
     }
 
     fn with_options(lines: &str, options: Options) -> Self {
-        let log = read(lines);
+        Self::of_log(read(lines), options)
+    }
+
+    fn of_log(log: Log, options: Options) -> Self {
         let book = books::builtin();
         let advice = Advice::of_log(&log, &book, &options).unwrap();
         let providers = providers::to_compare(&book, Vec::new()).unwrap();
@@ -323,7 +328,7 @@ fn a_daily_job_is_not_extrapolated_and_a_few_days_justify_no_move() {
 #[test]
 fn the_first_months_of_intelligent_tiering_justify_no_move() {
     let mut simulation = Simulation::new(&unread(100 * TB, 180));
-    simulation.advice.planned_rules.clear();
+    simulation.advice.planned_rules.fill(Lifecycle::default());
     let hosting = simulation.compare(&Assumptions { months: 120, ..outside() });
 
     let total = |name: &str| find(&hosting, name).total_nanousd(120);

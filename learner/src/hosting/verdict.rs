@@ -7,7 +7,7 @@ use crate::advice::actions::{ActionKind, SAVING_MIN_NANOUSD};
 use crate::hosting::assumptions::Assumptions;
 use crate::hosting::option::{self, Feature, HostingOption, Kind};
 use crate::hosting::providers::NAT_GATEWAY_GB;
-use crate::text::{dollars, share};
+use crate::text::{dollars, share, size};
 
 /// A smaller difference is within the error of the estimates.
 const MARGIN_PERCENT: i128 = 10;
@@ -20,12 +20,34 @@ pub struct Judge<'a> {
     pub staying_floor_nanousd: Option<i128>,
     /// The same behind a cache. None: no cache pays.
     pub cached_floor_nanousd: Option<i128>,
+    /// None: the data does not grow.
+    pub growing: Option<GrowingStay>,
     pub nat_gateway_month_nanousd: i128,
     /// Whether the log is too short to justify a move or a cluster.
     pub is_log_too_short: bool,
 }
 
+/// The cheapest way of staying if the data keeps growing as in the log.
+pub struct GrowingStay {
+    name: String,
+    total_nanousd: i128,
+    bytes_per_month: f64,
+}
+
 impl Judge<'_> {
+    /// Growth adds old data, which the provider's colder classes may store for less than another place.
+    pub fn count_growth(&mut self, staying: &[HostingOption], bytes_per_month: f64) {
+        let months = self.assumptions.months;
+        let eligible = staying.iter().filter(|option| option.objection.is_none());
+        let cheapest = eligible.min_by_key(|option| option.growing_total_nanousd(months));
+
+        self.growing = cheapest.filter(|_| bytes_per_month > 0.0).map(|option| GrowingStay {
+            name: option.name.clone(),
+            total_nanousd: option.growing_total_nanousd(months),
+            bytes_per_month,
+        });
+    }
+
     /// Fills in what compares each option with the others. `options` begins with `stay`.
     pub fn rank(&self, options: &mut [HostingOption]) {
         let current_month = options[0].month_nanousd;
@@ -131,6 +153,7 @@ impl Judge<'_> {
         sentences.extend(self.about_cheaper_option(options, recommended));
         sentences.extend(self.about_cluster(options, recommended));
         sentences.extend(self.about_floor(options, recommended));
+        sentences.extend(self.about_growth(options, recommended));
         sentences
     }
 
@@ -189,6 +212,31 @@ impl Judge<'_> {
             format!(
                 "Without a move, colder storage classes may lower the cost to {} a month.",
                 dollars(floor)
+            )
+        })
+    }
+
+    /// The same if that option has lost because of growth.
+    fn about_growth(
+        &self,
+        options: &[HostingOption],
+        recommended: &HostingOption,
+    ) -> Option<String> {
+        let months = self.assumptions.months;
+        let staying = self.growing.as_ref()?;
+        let cheapest =
+            self.cheapest(options, |_| true).filter(|option| option.leaves_provider())?;
+        let total = cheapest.growing_total_nanousd(months);
+
+        (cheapest.name != recommended.name && total > staying.total_nanousd).then(|| {
+            format!(
+                "The ranking does not include growth. If the data keeps growing by {} a month, {} \
+                 costs about {} over {months} months, and {} about {}.",
+                size(staying.bytes_per_month as i128),
+                staying.name,
+                dollars(staying.total_nanousd),
+                cheapest.name,
+                dollars(total)
             )
         })
     }
@@ -277,7 +325,11 @@ impl Judge<'_> {
         let is_near =
             |floor: i128| floor * i128::from(months) > total - total / 100 * MARGIN_PERCENT;
 
+        let growing = self.growing.as_ref().filter(|_| option.leaves_provider());
+        let growing_total = option.growing_total_nanousd(months);
+
         !self.is_log_too_short
+            && growing.is_none_or(|staying| growing_total <= staying.total_nanousd)
             && cached_floor.is_none_or(is_near)
             && is_clearly_below(simpler.total_nanousd(months))
             && floor.is_none_or(|floor| is_clearly_below(floor * i128::from(months)))

@@ -1,11 +1,13 @@
 //! A recommended change to the lifecycle rules of some buckets, independent of the output format (JSON or Terraform).
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::lifecycle::file::LifecycleFile;
+use crate::provider::Provider;
 use crate::text::size;
 
 /// Incomplete multipart uploads are aborted after this many days. Their parts are billed, although no object listing
@@ -23,9 +25,11 @@ const NAME_CHARS_MAX: usize = 240;
 pub struct Change {
     pub buckets: Vec<String>,
     pub rules: Vec<NewRule>,
-    pub present: LifecycleFile,
+    pub present: Arc<LifecycleFile>,
     /// The indexes of the current rules whose transitions are removed.
     pub dropped: BTreeSet<usize>,
+    /// Those rules keep their transitions to these storage classes.
+    pub kept_classes: Vec<String>,
     /// Noncurrent versions are deleted after this many days. None: that stays as it is.
     pub versions_days: Option<u32>,
     /// Whether the new rules of a JSON configuration also move noncurrent versions. Google's always do.
@@ -73,13 +77,27 @@ impl Change {
     }
 
     /// The current rules of a bucket that must be written again, because a new configuration replaces the old one.
-    pub fn kept(&self, bucket: &str) -> impl Iterator<Item = &Value> {
-        self.present.configuration(bucket).filter_map(|(place, rule)| {
-            match self.dropped.contains(&place) {
-                true => rule.without_transitions.as_ref(),
-                false => Some(&rule.written),
+    pub fn kept(&self, provider: Provider, bucket: &str) -> impl Iterator<Item = Value> {
+        self.present.configuration(bucket).filter_map(move |(place, rule)| {
+            if self.dropped.contains(&place) {
+                rule.without_transitions(provider, &self.kept_classes)
+            } else {
+                Some(rule.written.clone())
             }
         })
+    }
+
+    /// The same change with new rules for only one bucket.
+    pub fn of_bucket(&self, bucket: &str) -> Self {
+        Self {
+            buckets: vec![bucket.to_owned()],
+            rules: self.rules_of(bucket).cloned().collect(),
+            present: Arc::clone(&self.present),
+            dropped: self.dropped.clone(),
+            kept_classes: self.kept_classes.clone(),
+            versions_days: self.versions_days,
+            moves_noncurrent: self.moves_noncurrent,
+        }
     }
 
     pub fn dropped_names(&self) -> impl Iterator<Item = &str> {
@@ -92,20 +110,14 @@ impl Change {
         self.versions_days.filter(|days| present.is_none_or(|present| present > *days))
     }
 
-    /// After how many days a bucket's noncurrent versions are deleted once this change applies.
-    pub fn kept_versions_days(&self, bucket: &str) -> Option<u32> {
-        self.new_versions_days(bucket).or(self.present.versions_days(bucket))
-    }
-
     pub fn needs_uploads_rule(&self, bucket: &str) -> bool {
         self.present.uploads_days(bucket).is_none()
     }
 
     /// Hands out names for new rules that none of a bucket's rules has.
-    pub fn namer(&self, bucket: &str) -> impl FnMut(&str) -> String + use<> {
-        let kept =
-            self.kept(bucket).filter_map(|rule| rule.get("ID").or(rule.get("name"))?.as_str());
-        let mut taken: BTreeSet<String> = kept.map(str::to_owned).collect();
+    pub fn namer(&self, provider: Provider, bucket: &str) -> impl FnMut(&str) -> String + use<> {
+        let name = |rule: Value| Some(rule.get("ID").or(rule.get("name"))?.as_str()?.to_owned());
+        let mut taken: BTreeSet<String> = self.kept(provider, bucket).filter_map(name).collect();
         move |wanted| {
             let numbered = (2..).map(|number| format!("{wanted}{number}"));
             let mut names = std::iter::once(wanted.to_owned()).chain(numbered);

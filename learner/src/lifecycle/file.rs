@@ -15,6 +15,7 @@ use serde_json::Value;
 use vaultaire_proto::prices::Book;
 
 use crate::error::Error;
+use crate::lifecycle::noncurrent::NoncurrentRule;
 use crate::lifecycle::{Lifecycle, Rule, Transition};
 use crate::logs::input::{FileOpener, Input};
 use crate::provider::Provider;
@@ -39,18 +40,18 @@ pub struct FileRule {
     pub name: String,
     /// The bucket in whose configuration it stands, if the file has several.
     pub configuration: Option<String>,
-    /// The rule as it is written into a new file, and the same without its transitions if any action remains.
+    /// The rule as it is written into a new file.
     pub written: Value,
-    pub without_transitions: Option<Value>,
     /// What it does, for each of its prefixes. At Azure these name a bucket.
     pub parts: Vec<(Option<String>, Rule)>,
+    pub noncurrent_parts: Vec<(Option<String>, NoncurrentRule)>,
     /// Its effects that no cost figure includes.
     pub unpriced: Vec<String>,
     /// After how many days it deletes all noncurrent versions, and aborts all incomplete uploads.
     pub versions_days: Option<u32>,
     pub uploads_days: Option<u32>,
-    /// After how many days it deletes the noncurrent versions that its filter selects.
-    pub filtered_versions_days: Option<u32>,
+    /// Whether it deletes noncurrent versions that only their tags select.
+    pub expires_tagged_versions: bool,
 }
 
 impl LifecycleFile {
@@ -83,11 +84,7 @@ impl LifecycleFile {
                 book.provider
             );
             for value in rules_of(provider, configuration).ok_or_else(|| refused(why))? {
-                let rule = match provider {
-                    Provider::Amazon => amazon::rule(value, book),
-                    Provider::Azure => azure::rule(value, book),
-                    Provider::Google => google::rule(value, book),
-                };
+                let rule = FileRule::parse(provider, value, book);
                 let rule = rule.map_err(|error| refused(error.to_string()))?;
                 read.rules.push(FileRule { configuration: name.cloned(), ..rule });
             }
@@ -108,18 +105,30 @@ impl LifecycleFile {
             let parts = rule.parts.iter().filter(|(name, _)| is_meant(name, bucket));
             parts.map(move |(_, part)| Rule { origin, ..part.clone() })
         });
-        let archives_small = self.archiving_small.iter().any(|name| is_meant(name, bucket));
-        Lifecycle { rules: rules.collect(), archives_small }
+        let noncurrent = self.configuration(bucket).flat_map(|(_, rule)| &rule.noncurrent_parts);
+        let noncurrent = noncurrent.filter(|(name, _)| is_meant(name, bucket));
+
+        Lifecycle {
+            rules: rules.collect(),
+            noncurrent: noncurrent.map(|(_, part)| part.clone()).collect(),
+            archives_small: self.archiving_small.iter().any(|name| is_meant(name, bucket)),
+        }
+    }
+
+    /// One configuration, from its rules as the provider's command takes them.
+    pub fn of_rules(provider: Provider, rules: &[Value], book: &Book) -> Result<Self, Error> {
+        let rules = rules.iter().map(|value| FileRule::parse(provider, value, book));
+        let rules = rules.collect::<Result<_, _>>().map_err(|error| Error::Lifecycle {
+            why: error.to_string(),
+            command: provider.fetch_command("BUCKET"),
+        })?;
+
+        Ok(Self { is_given: true, rules, ..Self::default() })
     }
 
     /// After how many days a bucket's noncurrent versions are deleted.
     pub fn versions_days(&self, bucket: &str) -> Option<u32> {
         self.configuration(bucket).filter_map(|(_, rule)| rule.versions_days).min()
-    }
-
-    /// The same under the rules that have a filter.
-    pub fn filtered_versions_days(&self, bucket: &str) -> Option<u32> {
-        self.configuration(bucket).filter_map(|(_, rule)| rule.filtered_versions_days).min()
     }
 
     /// After how many days a bucket's incomplete uploads are aborted.
@@ -144,6 +153,36 @@ impl LifecycleFile {
 }
 
 impl FileRule {
+    fn parse(provider: Provider, value: &Value, book: &Book) -> Result<Self, serde_json::Error> {
+        match provider {
+            Provider::Amazon => amazon::rule(value, book),
+            Provider::Azure => azure::rule(value, book),
+            Provider::Google => google::rule(value, book),
+        }
+    }
+
+    /// The rule without its transitions of current objects, except those to `kept_classes`. None: no action remains.
+    pub fn without_transitions(
+        &self,
+        provider: Provider,
+        kept_classes: &[String],
+    ) -> Option<Value> {
+        let is_kept =
+            |class: &str| kept_classes.iter().any(|kept| kept.eq_ignore_ascii_case(class));
+
+        match provider {
+            Provider::Amazon => amazon::without_transitions(self.written.clone(), is_kept),
+            Provider::Azure => azure::without_transitions(self.written.clone(), is_kept),
+            Provider::Google => google::without_transitions(self.written.clone(), is_kept),
+        }
+    }
+
+    /// The tiers to which the rule moves current objects.
+    pub fn tiers(&self) -> impl Iterator<Item = usize> {
+        let transitions = self.parts.iter().flat_map(|(_, part)| &part.transitions);
+        transitions.map(|transition| transition.tier)
+    }
+
     /// A transition, unless the book lacks its class.
     fn transition(&mut self, book: &Book, days: u32, class: &str) -> Option<Transition> {
         let tier = book.tiers.iter().position(|tier| tier.name.eq_ignore_ascii_case(class));

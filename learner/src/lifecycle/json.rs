@@ -5,8 +5,12 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use vaultaire_proto::prices::Book;
 
+use crate::error::Error;
+use crate::lifecycle::Lifecycle;
 use crate::lifecycle::change::{Change, NamedTransition, NewRule, UPLOAD_DAYS, UPLOADS, VERSIONS};
+use crate::lifecycle::file::LifecycleFile;
 use crate::provider::{AZURE_PREFIXES_MAX, AZURE_RESTORED_DAYS, GOOGLE_PREFIXES_MAX, Provider};
 
 /// The configuration of the bucket, or one for each by its name. Azure has one for all of them.
@@ -28,6 +32,18 @@ pub fn configuration(provider: Provider, change: &Change) -> Option<String> {
     Some(format!("{value:#}\n"))
 }
 
+/// The rules of a bucket after a change. They are read back from the written configuration, so that an estimate cannot
+/// price other rules than the owner applies.
+pub fn rules_after(
+    provider: Provider,
+    change: &Change,
+    bucket: &str,
+    book: &Book,
+) -> Result<Lifecycle, Error> {
+    let written = rules(provider, &change.of_bucket(bucket), bucket);
+    Ok(LifecycleFile::of_rules(provider, &written, book)?.of_bucket(bucket))
+}
+
 /// Whether a bucket's configuration is within the provider's limits.
 pub fn fits(provider: Provider, change: &Change, bucket: &str) -> bool {
     let rules = rules(provider, change, bucket);
@@ -43,12 +59,12 @@ fn rules(provider: Provider, change: &Change, bucket: &str) -> Vec<Value> {
         Provider::Azure => azure(change, bucket),
         Provider::Google => google(change, bucket),
     };
-    rules.extend(change.kept(bucket).cloned().chain(cleaning));
+    rules.extend(change.kept(provider, bucket).chain(cleaning));
     rules
 }
 
 fn amazon(change: &Change, bucket: &str) -> (Vec<Value>, Vec<Value>) {
-    let mut namer = change.namer(bucket);
+    let mut namer = change.namer(Provider::Amazon, bucket);
     let mut rule = |name: &str, filter: Value, action: &str, what: Value| json!({ "ID": namer(name), "Status": "Enabled", "Filter": filter, action: what });
     let moving = change.rules_of(bucket).map(|new| {
         let filter = match new.larger_than {
@@ -85,7 +101,7 @@ fn amazon(change: &Change, bucket: &str) -> (Vec<Value>, Vec<Value>) {
 }
 
 fn azure(change: &Change, bucket: &str) -> (Vec<Value>, Vec<Value>) {
-    let mut namer = change.namer(bucket);
+    let mut namer = change.namer(Provider::Azure, bucket);
     // Azure takes only letters and digits in a name.
     let mut rule = |name: &str, paths: &[String], actions: Value| {
         let filters = json!({ "blobTypes": ["blockBlob"], "prefixMatch": paths });
@@ -167,7 +183,6 @@ mod tests {
     use vaultaire_proto::prices::books;
 
     use super::*;
-    use crate::lifecycle::file::LifecycleFile;
     use crate::lifecycle::tests::new_rule;
 
     fn change(buckets: &[&str], rules: Vec<NewRule>) -> Change {
@@ -213,7 +228,7 @@ mod tests {
     fn present_rules_stay_and_noncurrent_versions_go_only_on_request() {
         let text = r#"{ "Rules": [{ "ID": "colder: everything", "Status": "Enabled", "Prefix": "",
             "Transitions": [{ "Days": 9, "StorageClass": "GLACIER" }], "Expiration": { "Days": 400 } }] }"#;
-        let present = LifecycleFile::parse(text, &books::builtin()).unwrap();
+        let present = LifecycleFile::parse(text, &books::builtin()).unwrap().into();
         let change =
             Change { present, dropped: [0].into(), ..change(&["b"], vec![new_rule("b", "")]) };
         let names = |change: &Change| {

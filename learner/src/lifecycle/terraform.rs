@@ -25,7 +25,7 @@ fn amazon(change: &Change) -> String {
         "# A bucket has one lifecycle configuration. If there is one already, add these rules to it.\n",
     );
     for bucket in &change.buckets {
-        let mut namer = change.namer(bucket);
+        let mut namer = change.namer(Provider::Amazon, bucket);
         let mut rule = |name: &str, body: String| {
             let id = quoted(&namer(name));
             format!("\n  rule {{\n    id     = {id}\n    status = \"Enabled\"\n{body}  }}\n")
@@ -78,7 +78,7 @@ fn azure(change: &Change) -> String {
     let mut text = String::from(
         "# An account has one policy. If there is one already, add these rules to it.\nresource \"azurerm_storage_management_policy\" \"colder\" {\n  storage_account_id = azurerm_storage_account.this.id # the account of the containers\n",
     );
-    let mut namer = change.namer("");
+    let mut namer = change.namer(Provider::Azure, "");
     let mut rule = |name: &str, paths: &[String], (block, fields): (&str, String)| {
         let paths: Vec<String> = paths.iter().map(|path| quoted(path)).collect();
         format!(

@@ -54,7 +54,7 @@ fn the_coldest_of_overlapping_rules_wins() {
     };
     let logs = Rule { larger_than: Some(100), ..rule("logs/", named(30, "GLACIER")) };
     let rules =
-        Lifecycle { rules: vec![logs, rule("", named(30, "STANDARD_IA"))], archives_small: false };
+        Lifecycle { rules: vec![logs, rule("", named(30, "STANDARD_IA"))], ..Lifecycle::default() };
     let life = Life::lasting(1 << 20, (BEGAN_S, BEGAN_S + 99 * DAY_S), Vec::new());
     let hot = (0, "STANDARD");
     assert_eq!(names(&rules, &life, "logs/a"), expected(&[hot, (30, "GLACIER")]));

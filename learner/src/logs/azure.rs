@@ -10,12 +10,14 @@ use std::net::SocketAddr;
 use serde::Deserialize;
 
 use crate::logs::access::LoggedOperation;
+use crate::logs::builder::version_lines::VersionLine;
 use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::duplicates::RequestId;
 use crate::logs::json::LogRecord;
 use crate::logs::json::fields::{Count, or_nothing, text};
 use crate::logs::requests::ParsedRequest;
-use crate::logs::times;
+use crate::logs::versions::evidence::VersionId;
+use crate::logs::{keys, times};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -24,6 +26,8 @@ pub struct ResourceRecord {
     time: Option<String>,
     #[serde(rename = "operationName", deserialize_with = "text")]
     operation: Option<String>,
+    #[serde(deserialize_with = "text")]
+    uri: Option<String>,
     #[serde(rename = "statusCode")]
     status: Count,
     /// An address and a port.
@@ -89,7 +93,7 @@ impl LogRecord for ResourceRecord {
         let path = self.properties.key.as_deref().ok_or("it has no objectKey")?;
         let mut parts = path.trim_matches('"').trim_start_matches('/').splitn(3, '/').skip(1);
         let at_s = self.time.as_deref().and_then(times::of_iso_8601);
-        log.add_access(ParsedAccess {
+        let found = ParsedAccess {
             at_s: at_s.ok_or("its time is invalid")?,
             bucket: parts.next().unwrap_or_default(),
             key: parts.next().unwrap_or_default(),
@@ -99,7 +103,18 @@ impl LogRecord for ResourceRecord {
             is_part: false,
             request: self.request.as_deref().map(RequestId::of).unwrap_or_default(),
             line,
-        })
+        };
+
+        let uri = self.uri.as_deref().filter(|_| operation == LoggedOperation::Delete);
+        let named = |name| keys::query_value(uri?, name);
+        match (named("versionid"), named("snapshot")) {
+            (Some(id), _) => log.add_version_line(found, VersionLine::Deleted, VersionId::of(&*id)),
+            (None, Some(_)) => {
+                log.count_ignored();
+                Ok(())
+            }
+            (None, None) => log.add_access(found),
+        }
     }
 
     fn summary(&self) -> String {

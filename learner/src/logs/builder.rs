@@ -1,6 +1,8 @@
 //! Collects the accesses that the readers of all log formats parse, and the objects of inventories, into one `Log`. It
 //! sorts them by object, removes duplicates, fills in missing sizes, and counts the lines that were skipped.
 
+pub mod version_lines;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -19,7 +21,9 @@ use crate::logs::read_options::{LogDialect, ReadLimits};
 use crate::logs::read_stats::ReadStats;
 use crate::logs::requests::{OtherRequests, ParsedRequest, RequestSorter};
 use crate::logs::unlogged::{self, Unlogged, UnloggedObject};
-use crate::logs::versions::VersionSorter;
+use crate::logs::versions::collector::{ResolvedKey, RowPlace, VersionCollector};
+use crate::logs::versions::evidence::RowKind;
+use crate::logs::versions::history::KeyVersions;
 use crate::logs::{Log, SIZE_MAX, Source, TIME_MAX_S};
 use crate::logs::{ranges, sizes, stored};
 use crate::spill::sorter::{Sorted, Sorter};
@@ -43,6 +47,14 @@ pub struct ParsedAccess<'a> {
     pub line: u64,
 }
 
+/// The numbers of a request's bucket and object, and its line counted through all files.
+#[derive(Clone, Copy, Debug)]
+struct Place {
+    bucket: u32,
+    object: u32,
+    line: u32,
+}
+
 #[derive(Debug)]
 pub struct LogBuilder {
     dialect: LogDialect,
@@ -59,9 +71,11 @@ pub struct LogBuilder {
     listed: Vec<stored::ListedObject>,
     unlogged: Sorter<UnloggedObject>,
     listed_buckets: BTreeSet<u32>,
-    former: VersionSorter,
+    versions: VersionCollector,
     /// How many buckets the log itself has. None: no inventory was begun.
     logged_buckets: Option<usize>,
+    /// How many objects the log itself has, once an inventory was begun.
+    logged_objects: Option<u32>,
     classes: StorageClasses,
     sources: Vec<Source>,
     last_line: u32,
@@ -85,8 +99,9 @@ impl LogBuilder {
             listed: Vec::new(),
             unlogged: unlogged::sorter(bounds.in_memory_max),
             listed_buckets: BTreeSet::new(),
-            former: VersionSorter::new(bounds.in_memory_max),
+            versions: VersionCollector::new(bounds.in_memory_max),
             logged_buckets: None,
+            logged_objects: None,
             classes: StorageClasses::default(),
             sources: Vec::new(),
             last_line: 0,
@@ -103,6 +118,24 @@ impl LogBuilder {
 
     /// Adds an access, or says why it is invalid.
     pub fn add_access(&mut self, found: ParsedAccess<'_>) -> Result<(), &'static str> {
+        let Some(Place { object, line, .. }) = self.place(&found)? else { return Ok(()) };
+
+        let access = Access::new(found.at_s, object, found.operation, line);
+        let access = access.with_bytes(found.size_bytes, found.sent_bytes);
+        let access = Access { is_part: found.is_part, ..access };
+        self.storage_error =
+            self.accesses.push(IdentifiedAccess { access, request: found.request }).err();
+
+        self.stats.lines += 1;
+        if self.dialect == LogDialect::Contract {
+            self.stats.backwards += u64::from(found.at_s < self.last_s);
+            self.last_s = found.at_s;
+        }
+        Ok(())
+    }
+
+    /// Numbers the object and the line of a request, or says why it is invalid. None: it is not kept.
+    fn place(&mut self, found: &ParsedAccess<'_>) -> Result<Option<Place>, &'static str> {
         if found.at_s > TIME_MAX_S {
             return Err("its time is too late: use Unix seconds, not milliseconds");
         }
@@ -113,25 +146,17 @@ impl LogBuilder {
             return Err("its byte count exceeds the maximum object size");
         }
         if found.at_s >= self.bounds.until_s {
-            return Ok(());
+            return Ok(None);
         }
+
         let before = self.sources.last().map_or(0, |source| source.lines_before);
         let line = u32::try_from(found.line).unwrap_or(u32::MAX).saturating_add(before);
-        let Some(bucket) = self.bucket_number(found.bucket) else { return Ok(()) };
+        let Some(bucket) = self.bucket_number(found.bucket) else { return Ok(None) };
         let object = self.index.object_number(bucket, found.key);
-        let access = Access::new(found.at_s, object, found.operation, line);
-        let access = access.with_bytes(found.size_bytes, found.sent_bytes);
-        let access = Access { is_part: found.is_part, ..access };
-        self.storage_error =
-            self.accesses.push(IdentifiedAccess { access, request: found.request }).err();
+
         self.times_s = Some(spanning(self.times_s, (found.at_s, found.at_s)));
         self.last_line = self.last_line.max(line);
-        self.stats.lines += 1;
-        if self.dialect == LogDialect::Contract {
-            self.stats.backwards += u64::from(found.at_s < self.last_s);
-            self.last_s = found.at_s;
-        }
-        Ok(())
+        Ok(Some(Place { bucket, object, line }))
     }
 
     /// None: there are too many buckets, or an earlier item could not be stored, so nothing more is kept. `check_room`
@@ -239,7 +264,9 @@ impl LogBuilder {
             if self.dialect == LogDialect::Provider {
                 ranges::fold(&mut accesses);
             }
-            each(names.bucket(object), names.key(object), &accesses)?;
+            if !accesses.is_empty() {
+                each(names.bucket(object), names.key(object), &accesses)?;
+            }
         }
         Ok(())
     }
@@ -266,7 +293,7 @@ impl LogBuilder {
         if is_most(stats.garbage, stats.lines) {
             return Err(garbage_error(path, stats, self.first_garbage_reason));
         }
-        self.former.sum_up(&mut stats.inventory)?;
+        let mut versions = self.versions.into_resolver(first_s, last_s)?;
         stats.is_of_1970 = last_s < DAY_S;
         if let Some(logged) = logged_buckets {
             stats.inventory.count_buckets(&names, &self.listed_buckets, logged);
@@ -281,7 +308,18 @@ impl LogBuilder {
             (Vec::new(), Vec::new(), CopyFinder::default());
         for object in 0..next_number(&names.objects) {
             take_object(&mut sorted, object, &mut copies, &mut accesses)?;
-            classes.add_object(object, (names.bucket(object), names.key(object)));
+            let bucket = names.bucket_of(object);
+            let key = names.key(object);
+
+            // The other objects come from inventories alone, and are resolved with those that have no number.
+            let is_logged = self.logged_objects.is_none_or(|count| object < count);
+            let resolved = if is_logged {
+                versions.resolve(object, bucket, &mut accesses)?
+            } else {
+                ResolvedKey::default()
+            };
+
+            classes.add_object(object, (names.bucket(object), key), &resolved.current_moves);
             stored.add(object, &mut accesses);
             let is_unsized = |first: &Access| {
                 first.operation == LoggedOperation::Delete && first.size_bytes().is_none()
@@ -293,7 +331,18 @@ impl LogBuilder {
                 ranges::fold(&mut accesses);
             }
             builder.add_object(&accesses)?;
+
+            if !resolved.versions.is_empty() {
+                let key = key.to_owned();
+                versions.keep(
+                    &KeyVersions { object, bucket, key, versions: resolved.versions },
+                    &accesses,
+                )?;
+            }
         }
+        stats.guessed_deletions = versions.guessed_deletions;
+        stored.added += versions.added_versions;
+        let versions = versions.finish(&classes, &mut stats.inventory)?;
         let accesses = builder.finish()?;
         let unlogged = Unlogged::new(self.unlogged, last_s, &mut stats.inventory)?;
         (stats.listed, stats.copies) = (stored.added + unlogged.objects, copies.copies);
@@ -306,6 +355,7 @@ impl LogBuilder {
             accesses,
             unlogged,
             classes,
+            versions,
             renewals,
             arrivals: BTreeMap::new(),
             requests,
@@ -315,6 +365,24 @@ impl LogBuilder {
             stats,
             sources,
         })
+    }
+}
+
+impl LogBuilder {
+    /// Records the version in a row of an inventory. Returns the number of its bucket, unless nothing more is kept.
+    fn add_row(&mut self, kind: RowKind, listing: Listing<'_>) -> Option<u32> {
+        let bucket = self.bucket_number(listing.bucket)?;
+        self.listed_buckets.insert(bucket);
+
+        let object = self.index.find(bucket, listing.key);
+        let place = RowPlace {
+            bucket,
+            object: object.filter(|object| self.logged_objects.is_none_or(|count| *object < count)),
+            class: listing.class.and_then(|name| self.classes.number(name)),
+        };
+
+        self.storage_error = self.versions.add_listed(kind, listing, place).err();
+        self.storage_error.is_none().then_some(bucket)
     }
 }
 
@@ -328,12 +396,13 @@ impl Listings for LogBuilder {
         self.classes.listed_s = self.classes.listed_s.max(listed_s);
         self.stats.inventory.tables += 1;
         self.stats.inventory.table_listed_s = listed_s;
-        self.former.date_table(self.stats.inventory.tables, listed_s);
+        self.versions.begin_table(listed_s);
+        self.logged_objects.get_or_insert(next_number(&self.index.names.objects));
         self.logged_buckets.get_or_insert(self.index.names.buckets.len());
     }
 
     fn add_current(&mut self, listing: Listing<'_>) {
-        let Listing { bucket, key, size_bytes, written_s, class, moved_s } = listing;
+        let Listing { bucket, key, size_bytes, written_s, class, moved_s, .. } = listing;
         let number = class.and_then(|name| self.classes.number(name));
         if let Some(name) = class.filter(|_| !self.classes.is_known(number)) {
             self.stats.unknown_classes += 1;
@@ -341,13 +410,12 @@ impl Listings for LogBuilder {
         }
         self.classes.written_last_s = self.classes.written_last_s.max(written_s.unwrap_or(0));
         let moved_s = moved_s.filter(|at_s| Some(*at_s) > written_s);
-        let Some(bucket_number) = self.bucket_number(bucket) else { return };
-        self.listed_buckets.insert(bucket_number);
+        let Some(bucket_number) = self.add_row(RowKind::Current, listing) else { return };
         if let Some(listed_s) = self.stats.inventory.table_listed_s {
             let first_s = self.classes.first_listed_s.entry(bucket_number).or_insert(listed_s);
             *first_s = listed_s.min(*first_s);
         }
-        if self.bounds.spills_unlogged && !self.index.knows(bucket_number, key) {
+        if self.bounds.spills_unlogged && self.index.find(bucket_number, key).is_none() {
             let object = UnloggedObject {
                 bucket: bucket_number,
                 key: key.into(),
@@ -367,11 +435,11 @@ impl Listings for LogBuilder {
     }
 
     fn add_noncurrent(&mut self, listing: Listing<'_>) {
-        if self.storage_error.is_none() {
-            let number = listing.class.and_then(|name| self.classes.number(name));
-            let listing = Listing { class: self.classes.name(number), ..listing };
-            self.storage_error = self.former.push(listing, self.stats.inventory.tables).err();
-        }
+        self.add_row(RowKind::Noncurrent, listing);
+    }
+
+    fn add_delete_marker(&mut self, marker: Listing<'_>) {
+        self.add_row(RowKind::DeleteMarker, marker);
     }
 
     fn check_room(&mut self) -> Result<(), Error> {

@@ -108,10 +108,22 @@ impl StorageClasses {
         self.told.sort_by_key(|step| (step.name, step.at_s));
     }
 
-    /// Assigns the logged class changes of the next object to its number.
-    pub(super) fn add_object(&mut self, object: u32, name: (&str, &str)) {
+    /// Assigns the logged class changes of the next object to its number. `by_version` are those whose lines have a version ID.
+    pub(super) fn add_object(
+        &mut self,
+        object: u32,
+        name: (&str, &str),
+        by_version: &[(u64, ClassNumber)],
+    ) {
         let step = |told: &ToldStep| ClassStep { object, at_s: told.at_s, class: told.class };
-        let steps: Vec<ClassStep> = self.told(name).iter().map(step).collect();
+        let mut steps: Vec<ClassStep> = self.told(name).iter().map(step).collect();
+
+        steps.extend(by_version.iter().map(|(at_s, class)| ClassStep {
+            object,
+            at_s: u32::try_from(*at_s).unwrap_or(u32::MAX),
+            class: *class,
+        }));
+        steps.sort_by_key(|step| step.at_s);
         self.steps.extend(steps);
     }
 
@@ -119,7 +131,7 @@ impl StorageClasses {
         self.entry(class).is_some_and(|entry| entry.is_known)
     }
 
-    pub(super) fn name(&self, class: ClassNumber) -> Option<&str> {
+    pub fn name(&self, class: ClassNumber) -> Option<&str> {
         self.entry(class).map(|entry| entry.name.as_str())
     }
 
@@ -129,7 +141,7 @@ impl StorageClasses {
 
     /// The number of a class by its name. None: there are more than 255 names already, so that the
     /// column cannot be one of storage classes.
-    pub(super) fn number(&mut self, written: &str) -> ClassNumber {
+    pub fn number(&mut self, written: &str) -> ClassNumber {
         let is_written = |entry: &ClassName| entry.name.eq_ignore_ascii_case(written);
         let place = self.names.iter().position(is_written).unwrap_or(self.names.len());
         let number = u8::try_from(place + 1).ok().and_then(NonZeroU8::new)?;

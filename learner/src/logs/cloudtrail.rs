@@ -12,6 +12,7 @@ pub mod record;
 mod tests;
 
 use crate::logs::access::LoggedOperation;
+use crate::logs::builder::version_lines::VersionLine;
 use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::cloudtrail::record::EventRecord;
 use crate::logs::duplicates::RequestId;
@@ -19,6 +20,7 @@ use crate::logs::json::LogRecord;
 use crate::logs::keys::{self, Plus};
 use crate::logs::requests::{self, ParsedRequest, ParsedUpload, RequestKind};
 use crate::logs::times;
+use crate::logs::versions::evidence::VersionId;
 
 /// What an event does to an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,7 +87,7 @@ fn take_event(record: &EventRecord, line: u64, log: &mut LogBuilder) -> Result<(
     let event = record.name.as_deref().ok_or("it has no eventName")?;
     let is_s3 = matches!(source, "s3.amazonaws.com" | "s3express.amazonaws.com");
     let effect = if is_s3 { effect(event) } else { EventEffect::Nothing };
-    let is_old_version = effect == EventEffect::Delete && record.parameters.version.is_some();
+    let created = record.response.version.as_deref().and_then(VersionId::of);
     let found = |operation| -> Result<ParsedAccess<'_>, &'static str> {
         let at_s = record.time.as_deref().and_then(times::of_iso_8601);
         let bucket = record.parameters.bucket.as_deref().ok_or("it names no bucket")?;
@@ -108,20 +110,28 @@ fn take_event(record: &EventRecord, line: u64, log: &mut LogBuilder) -> Result<(
     match effect {
         EventEffect::Unknown => log.count_unknown(event),
         EventEffect::Nothing => log.count_ignored(),
-        _ if record.error.is_some() || is_old_version => log.count_ignored(),
+        _ if record.error.is_some() => log.count_ignored(),
         EventEffect::DeleteMany => log.count_keyless(),
         EventEffect::Read => {
             log.add_access(ParsedAccess { sent_bytes, ..found(LoggedOperation::Get)? })?;
         }
         EventEffect::ReadAll => log.add_access(found(LoggedOperation::Get)?)?,
         EventEffect::Write => {
-            log.add_access(ParsedAccess { size_bytes, ..found(LoggedOperation::Put)? })?;
+            log.add_write(ParsedAccess { size_bytes, ..found(LoggedOperation::Put)? }, created)?;
         }
-        EventEffect::Assemble => log.add_access(found(LoggedOperation::Put)?)?,
-        EventEffect::Delete => log.add_access(found(LoggedOperation::Delete)?)?,
+        EventEffect::Assemble => log.add_write(found(LoggedOperation::Put)?, created)?,
+        EventEffect::Delete => {
+            let deletion = found(LoggedOperation::Delete)?;
+            match &record.parameters.version {
+                Some(id) => {
+                    log.add_version_line(deletion, VersionLine::Deleted, VersionId::of(id))?
+                }
+                None => log.add_write(deletion, created)?,
+            }
+        }
         EventEffect::Copy => {
             add_copied(record, found(LoggedOperation::Get)?, log)?;
-            log.add_access(found(LoggedOperation::Put)?)?;
+            log.add_write(found(LoggedOperation::Put)?, created)?;
         }
         EventEffect::CopyPart => add_copied(record, found(LoggedOperation::Get)?, log)?,
     }

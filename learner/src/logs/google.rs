@@ -9,6 +9,7 @@ use csv::StringRecord;
 
 use crate::error::Error;
 use crate::logs::access::LoggedOperation;
+use crate::logs::builder::version_lines::VersionLine;
 use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::duplicates::RequestId;
 use crate::logs::input::Input;
@@ -16,6 +17,7 @@ use crate::logs::keys::{self, Plus};
 use crate::logs::numbers::{self, NumberFormat};
 use crate::logs::requests::{ParsedRequest, RequestKind};
 use crate::logs::tables::{self, Header};
+use crate::logs::versions::evidence::VersionId;
 
 /// In small letters, as tables are recognized by them.
 pub const COLUMNS_NEEDED: [&str; 8] = [
@@ -101,7 +103,7 @@ fn take_row(
     if let Some((bytes, client)) = sent_bytes.zip(client.parse().ok()) {
         log.count_sent(bytes, Some(client));
     }
-    log.add_access(ParsedAccess {
+    let found = ParsedAccess {
         at_s: number(time)?.ok_or("it has no time")? / 1_000_000,
         bucket,
         key: &keys::decoded(object, Plus::Itself),
@@ -111,7 +113,15 @@ fn take_row(
         is_part: false,
         request: RequestId::of(request),
         line: row.position().map_or(0, csv::Position::line),
-    })
+    };
+
+    // Google's client libraries name the generation even when they delete the live object.
+    match keys::query_value(uri, "generation").filter(|_| effect == RequestEffect::Delete) {
+        Some(id) => {
+            log.add_version_line(found, VersionLine::GenerationDeleted, VersionId::of(&*id))
+        }
+        None => log.add_access(found),
+    }
 }
 
 /// The effect of a request on an object. The JSON API has `/storage/v1/` in its URIs. There, object data is read with
@@ -138,8 +148,7 @@ fn effect(method: &str, uri: &str) -> RequestEffect {
         {
             RequestEffect::Assemble
         }
-        // With a generation, a noncurrent version is deleted.
-        "DELETE" if !has("generation") && !has("uploadId") => RequestEffect::Delete,
+        "DELETE" if !has("uploadId") => RequestEffect::Delete,
         _ => RequestEffect::Nothing,
     }
 }

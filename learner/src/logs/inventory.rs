@@ -96,6 +96,9 @@ fn read_folder(path: &Path, bucket: Option<&str>, log: &mut dyn Listings) -> Res
             }
         };
     }
+    if manifest::count(&files) > manifests.len() {
+        log.stats().has_older_manifests = true;
+    }
     if manifest::may_overlap(&manifests) {
         log.stats().note(
             "the inventories of several rules of one account were read: if the rules list the same blobs, give the manifest of one only",

@@ -29,7 +29,7 @@ pub struct InventoryStats {
     /// Azure's append and page blobs, which no rule moves.
     pub untiered: u64,
     pub untiered_bytes: u64,
-    /// Noncurrent versions, which are paid for but not simulated.
+    /// The noncurrent versions of the latest inventory of each bucket.
     #[serde(rename = "former_versions")]
     pub noncurrent_versions: u64,
     #[serde(rename = "former_bytes")]
@@ -38,11 +38,11 @@ pub struct InventoryStats {
     /// if the inventory does not state it.
     #[serde(rename = "former_classes")]
     pub noncurrent_classes: BTreeMap<String, u64>,
-    /// The same versions by bucket, and then by storage class.
-    #[serde(skip)]
-    pub noncurrent_by_bucket: BTreeMap<String, BTreeMap<String, VersionGroup>>,
     #[serde(skip)]
     pub locked: LockedBytes,
+    /// Whether a folder has inventories that were not read, because it also has newer ones.
+    #[serde(skip)]
+    pub has_older_manifests: bool,
     /// When the table that is being read was listed.
     #[serde(skip)]
     pub table_listed_s: Option<u64>,
@@ -54,26 +54,6 @@ pub struct InventoryStats {
     /// Buckets without any request in the log. All their objects count as never read.
     pub buckets_elsewhere: u64,
     pub first_bucket_elsewhere: Option<String>,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct VersionGroup {
-    pub all: VersionCount,
-    /// Those that are large enough for every provider's transitions.
-    pub large: VersionCount,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct VersionCount {
-    pub versions: u64,
-    pub bytes: u64,
-}
-
-impl VersionCount {
-    fn add(&mut self, size_bytes: u64) {
-        self.versions += 1;
-        self.bytes = self.bytes.saturating_add(size_bytes);
-    }
 }
 
 impl InventoryStats {
@@ -98,22 +78,6 @@ impl InventoryStats {
         self.garbage += 1;
         self.garbage_reasons.count(why);
         self.first_garbage.get_or_insert_with(|| text.to_owned());
-    }
-
-    pub fn count_noncurrent(&mut self, bucket: &str, size_bytes: u64, class: &str) {
-        self.noncurrent_versions += 1;
-        self.noncurrent_bytes = self.noncurrent_bytes.saturating_add(size_bytes);
-        match self.noncurrent_classes.get_mut(class) {
-            Some(bytes) => *bytes = bytes.saturating_add(size_bytes),
-            None => _ = self.noncurrent_classes.insert(class.to_owned(), size_bytes),
-        }
-
-        let classes = self.noncurrent_by_bucket.entry(bucket.to_owned()).or_default();
-        let group = classes.entry(class.to_owned()).or_default();
-        group.all.add(size_bytes);
-        if size_bytes >= Provider::Amazon.bytes_min() {
-            group.large.add(size_bytes);
-        }
     }
 
     pub(super) fn count_later(&mut self, size_bytes: u64) {

@@ -48,6 +48,15 @@ fn escaped(digits: &[u8]) -> Option<(u8, &[u8])> {
     Some((byte[0], after))
 }
 
+/// The decoded value of a parameter in the query of a URI.
+pub fn query_value<'a>(uri: &'a str, name: &str) -> Option<Cow<'a, str>> {
+    let (_, query) = uri.split_once('?')?;
+    let mut fields = query.split('&').filter_map(|field| field.split_once('='));
+
+    let (_, value) = fields.find(|(field, _)| field.eq_ignore_ascii_case(name))?;
+    Some(decoded(value, Plus::Itself))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,6 +2,7 @@
 
 use crate::error::Error;
 use crate::logs::inventory_stats::InventoryStats;
+use crate::logs::versions::evidence::VersionId;
 
 /// The bucket name for a listing that has none, unless the caller supplies one.
 pub const UNNAMED_BUCKET: &str = "BUCKET";
@@ -20,6 +21,29 @@ pub struct Listing<'a> {
     pub class: Option<&'a str>,
     /// When it moved into that class. Azure and Google report it.
     pub moved_s: Option<u64>,
+    /// None: the inventory lists only current versions.
+    pub version: Option<VersionFields>,
+}
+
+/// The further fields of an inventory with all versions.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct VersionFields {
+    pub id: Option<VersionId>,
+    /// Whether only a versioned bucket has such an ID. Google gives every object a generation.
+    pub proves_versioning: bool,
+    /// When it became noncurrent. Azure and Google report it.
+    pub noncurrent_s: Option<u64>,
+    pub locked_until_s: Option<u64>,
+    /// In Intelligent-Tiering, its access tier shows that it has been idle for less than this.
+    pub idle_days_max: Option<u64>,
+}
+
+impl VersionFields {
+    /// From the version ID of S3 or Azure.
+    pub fn with_id(text: &str) -> Self {
+        let id = VersionId::of(text);
+        Self { id, proves_versioning: id.is_some(), ..Self::default() }
+    }
 }
 
 /// Takes the rows one by one, so that no reader has to hold them.
@@ -29,6 +53,8 @@ pub trait Listings {
     fn begin_table(&mut self, listed_s: Option<u64>);
     fn add_current(&mut self, listing: Listing<'_>);
     fn add_noncurrent(&mut self, listing: Listing<'_>);
+    /// Its time is when the version before it became noncurrent.
+    fn add_delete_marker(&mut self, _marker: Listing<'_>) {}
     /// Fails if a row could not be stored. Readers call it after each row, so that they stop early.
     fn check_room(&mut self) -> Result<(), Error>;
 }

@@ -8,12 +8,14 @@
 use serde::Deserialize;
 
 use crate::logs::access::LoggedOperation;
+use crate::logs::builder::version_lines::VersionLine;
 use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::duplicates::RequestId;
 use crate::logs::json::LogRecord;
-use crate::logs::json::fields::{Count, or_nothing, text};
+use crate::logs::json::fields::{Count, or_default, or_nothing, text};
 use crate::logs::requests::ParsedRequest;
 use crate::logs::times;
+use crate::logs::versions::evidence::VersionId;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -26,6 +28,17 @@ pub struct AuditRecord {
     api: ApiCall,
     #[serde(rename = "requestHeader", deserialize_with = "or_nothing")]
     header: RequestHeader,
+    #[serde(rename = "requestQuery", deserialize_with = "or_default")]
+    query: NamedVersion,
+    #[serde(rename = "responseHeader", deserialize_with = "or_default")]
+    response: NamedVersion,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct NamedVersion {
+    #[serde(rename = "versionId", alias = "x-amz-version-id", alias = "X-Amz-Version-Id")]
+    id: Option<String>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -53,6 +66,8 @@ struct ApiCall {
 struct NamedObject {
     #[serde(rename = "objectName", deserialize_with = "text")]
     name: Option<String>,
+    #[serde(rename = "versionId", deserialize_with = "text")]
+    version: Option<String>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -100,6 +115,12 @@ impl LogRecord for AuditRecord {
         let name = self.api.name.as_deref().ok_or("it has no api.name")?;
         let access = |operation| self.access(operation, &self.api.object, line);
         let is_done = self.api.status.0.is_some_and(|status| (200..300).contains(&status));
+        let created = self.response.id.as_deref().and_then(VersionId::of);
+        let delete = |log: &mut LogBuilder, deletion, version: Option<&str>| match version {
+            None | Some("") => log.add_write(deletion, created),
+            Some(id) => log.add_version_line(deletion, VersionLine::Deleted, VersionId::of(id)),
+        };
+
         match name {
             name if CALLS_WITHOUT_EFFECT.split(' ').any(|known| known == name) => {
                 let request =
@@ -123,16 +144,22 @@ impl LogRecord for AuditRecord {
             }
             "PutObject" => {
                 let size_bytes = self.header.content_length.0.or(self.api.received.0);
-                log.add_access(ParsedAccess { size_bytes, ..access(LoggedOperation::Put)? })?;
+                log.add_write(
+                    ParsedAccess { size_bytes, ..access(LoggedOperation::Put)? },
+                    created,
+                )?;
             }
             "CopyObject" | "CompleteMultipartUpload" => {
-                log.add_access(access(LoggedOperation::Put)?)?
+                log.add_write(access(LoggedOperation::Put)?, created)?
             }
-            "DeleteObject" => log.add_access(access(LoggedOperation::Delete)?)?,
+            "DeleteObject" => {
+                delete(log, access(LoggedOperation::Delete)?, self.query.id.as_deref())?
+            }
             "DeleteMultipleObjects" if self.api.objects.is_empty() => log.count_keyless(),
             "DeleteMultipleObjects" => {
                 for object in &self.api.objects {
-                    log.add_access(self.access(LoggedOperation::Delete, &object.name, line)?)?;
+                    let deletion = self.access(LoggedOperation::Delete, &object.name, line)?;
+                    delete(log, deletion, object.version.as_deref())?;
                 }
             }
             _ => log.count_unknown(name),

@@ -44,10 +44,10 @@ impl NameIndex {
         fresh
     }
 
-    /// Whether an object has a number.
-    pub fn knows(&self, bucket: u32, key: &str) -> bool {
+    /// The number of an object, if it has one.
+    pub fn find(&self, bucket: u32, key: &str) -> Option<u32> {
         let newest = self.newest.get(&self.hashes.hash_one((bucket, key)));
-        newest.and_then(|newest| self.find_by_name(*newest, (bucket, key))).is_some()
+        newest.and_then(|newest| self.find_by_name(*newest, (bucket, key)))
     }
 
     /// Finds a name among the objects with the same hash. There is hardly ever more than one.

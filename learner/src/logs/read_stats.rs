@@ -38,6 +38,8 @@ pub struct ReadStats {
     pub transitions: u64,
     /// Requests that delete objects without naming them.
     pub keyless: u64,
+    /// Deletions of a version ID that no upload or inventory has, and that could have meant another version of the key.
+    pub guessed_deletions: u64,
     /// Versions of unknown size, for which the largest read was taken.
     pub guessed: u64,
     /// Accesses left out because the size of their object is unknown.
@@ -129,6 +131,14 @@ impl ReadStats {
             warnings.push(format!(
                 "{} requests deleted objects without saying which; these are charged as if they were still there",
                 self.keyless
+            ));
+        }
+        if self.guessed_deletions > 0 {
+            warnings.push(format!(
+                "{} deletions name a version ID that no upload or inventory has, so versions were \
+                 matched by size and order; an inventory with all versions from the end of the log \
+                 makes that more exact",
+                self.guessed_deletions
             ));
         }
         if self.guessed > 0 {

@@ -3,8 +3,8 @@
 //!
 //! - Only successful requests are accesses. Of the others, 304 and 404 are paid for as requests.
 //! - Quotes inside a quoted field are not escaped. It ends where the following fields make sense.
-//! - A DELETE with a version id deletes an old version, which changes nothing here. A DELETE
-//!   without one writes a delete marker, which ends the object.
+//! - A DELETE that asks for a version ID removes that version. Any other DELETE ends the current
+//!   version, and its line may have the ID of the new delete marker.
 //! - Uploads of parts are no accesses; the completed object counts as one PUT.
 //!
 //! Ceph's gateway writes the same fields with other names of operations; see `ceph`.
@@ -20,12 +20,14 @@ use std::str;
 
 use crate::error::Error;
 use crate::logs::access::LoggedOperation;
+use crate::logs::builder::version_lines::VersionLine;
 use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::duplicates::RequestId;
 use crate::logs::input::{Input, PROGRESS_LINES};
 use crate::logs::lines::{Line, next};
 use crate::logs::requests::{ParsedRequest, ParsedUpload, RequestKind};
 use crate::logs::s3::operations::{RequestEffect, effect};
+use crate::logs::versions::evidence::VersionId;
 use crate::logs::{keys, times};
 
 /// The relevant fields of a line.
@@ -83,7 +85,7 @@ pub fn take_request(
         Some(effect) => effect,
         None => effect(request.operation, asks_for_select(request.uri)),
     };
-    let is_old_version = effect == RequestEffect::Delete && request.version.is_some();
+    let version = request.version.and_then(VersionId::of);
     let key = request.key.map(keys::of_a_server_log);
     let found = |operation, size_bytes, sent_bytes| -> Result<ParsedAccess<'_>, &'static str> {
         let key = key.as_deref().ok_or("it names no key")?;
@@ -107,13 +109,17 @@ pub fn take_request(
     let (size, sent) = (request.size_bytes, request.sent_bytes);
     add_other_costs(&request, (effect, key.as_deref()), log);
     match effect {
+        RequestEffect::Transition(class) if version.is_some() => {
+            let moved = found(LoggedOperation::Put, size, None)?;
+            log.add_version_line(moved, VersionLine::Moved(class), version)?;
+        }
         RequestEffect::Transition(class) => {
             let key = key.as_deref().ok_or("it names no key")?;
             log.add_transition(request.at_s, (request.bucket, key), class);
         }
         RequestEffect::Nothing => log.count_ignored(),
         RequestEffect::Unknown => log.count_unknown(request.operation),
-        _ if is_old_version || !succeeded(&request) => log.count_ignored(),
+        _ if !succeeded(&request) => log.count_ignored(),
         RequestEffect::Read => {
             log.add_access(found(LoggedOperation::Get, size, sent.or(Some(0)))?)?
         }
@@ -122,12 +128,46 @@ pub fn take_request(
             log.add_access(found(LoggedOperation::Get, size, None)?)?;
         }
         RequestEffect::Write => {
-            log.add_access(found(LoggedOperation::Put, size.or(Some(0)), None)?)?
+            log.add_write(found(LoggedOperation::Put, size.or(Some(0)), None)?, version)?
         }
-        RequestEffect::Assemble => log.add_access(found(LoggedOperation::Put, size, None)?)?,
-        RequestEffect::Delete => log.add_access(found(LoggedOperation::Delete, size, None)?)?,
+        RequestEffect::Assemble => {
+            log.add_write(found(LoggedOperation::Put, size, None)?, version)?
+        }
+        RequestEffect::Delete => {
+            add_deletion(&request, found(LoggedOperation::Delete, size, None)?, log)?
+        }
     }
     Ok(())
+}
+
+fn add_deletion(
+    request: &Request<'_>,
+    found: ParsedAccess<'_>,
+    log: &mut LogBuilder,
+) -> Result<(), &'static str> {
+    let logged = request.version.and_then(VersionId::of);
+    let mut fields = query(request.uri).split(|byte| *byte == b'&');
+    let asked = fields.find_map(|field| field.strip_prefix(b"versionId="));
+
+    // The lines of a batch deletion have no URI.
+    let has_uri = request.uri.contains(&b' ');
+
+    match request.operation {
+        // The ID may be that of the marker, or of the version that it hides.
+        "S3.CREATE.DELETEMARKER" => {
+            log.add_access(found)?;
+            log.mark_versioned(request.bucket);
+            Ok(())
+        }
+        "S3.EXPIRE.OBJECT" if logged.is_some() => {
+            log.add_version_line(found, VersionLine::Expired, logged)
+        }
+        _ if asked.is_some() || (logged.is_some() && !has_uri) => {
+            let id = logged.or(asked.and_then(VersionId::of));
+            log.add_version_line(found, VersionLine::Deleted, id)
+        }
+        _ => log.add_write(found, logged),
+    }
 }
 
 /// Adds what a request costs besides its access, if it is one.

@@ -71,7 +71,7 @@ impl InventoryObjects {
     }
 }
 
-/// Adds a first access unless the log has a PUT, and returns whether it did. The object has existed since it
+/// Adds a first access unless a version of the object begins in them, and returns whether it did. The object has existed since it
 /// was written, or since the log began at `first_s` if it was used before that time.
 pub fn add_listed(
     object: u32,
@@ -79,7 +79,7 @@ pub fn add_listed(
     first_s: u64,
     accesses: &mut Vec<Access>,
 ) -> bool {
-    if accesses.iter().any(|access| access.operation == LoggedOperation::Put) {
+    if accesses.iter().any(|access| access.operation.begins()) {
         return false;
     }
     let first_access_s = accesses.first().map_or(u64::MAX, Access::at_s);

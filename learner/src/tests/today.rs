@@ -98,7 +98,7 @@ fn a_class_that_the_book_lacks_is_told() {
 
 #[test]
 fn noncurrent_versions_are_priced_where_they_are() {
-    let log = format!("{BEGAN_S},media,a.mov,PUT,107374182400,\n");
+    let log = format!("{BEGAN_S},media,a.mov,GET,107374182400,\n");
     let row = |version: &str, is_latest: bool, class: &str| {
         format!("media,a.mov,{version},{is_latest},107374182400,2023-03-01T10:00:00.000Z,{class}\n")
     };
@@ -106,10 +106,11 @@ fn noncurrent_versions_are_priced_where_they_are() {
         + &row("v3", true, "STANDARD")
         + &row("v2", false, "STANDARD")
         + &row("v1", false, "Deep_Archive");
-    let former = advice(&read_with_inventory(&log, &inventory)).noncurrent_versions;
+    let former = advice(&read_with_inventory(&log, &inventory)).noncurrent_versions.all;
     assert_eq!((former.versions, former.bytes), (2, 2 * 107_374_182_400));
     // 100 GiB at 0.023 dollars and 100 GiB at 0.00099.
-    assert_eq!(former.month_nanousd, 2_300_000_000 + 99_000_000);
+    // An archived object has 40 KiB of overhead.
+    assert_eq!(former.month_nanousd / 1_000, 2_300_000 + 99_000);
 }
 
 #[test]

@@ -3,9 +3,9 @@
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::hosting::charges::{OWN_GIGABYTE, amount, for_bytes, rent};
+use crate::hosting::destination::{Destination, Split};
 use crate::hosting::estimator::Estimator;
 use crate::hosting::option::{self, CloudClass, Costs, HostingOption, Kind};
-use crate::hosting::workload::{Destination, Split};
 use crate::hosting::{background, providers};
 
 impl Estimator<'_> {
@@ -26,12 +26,15 @@ impl Estimator<'_> {
         };
 
         // A short log ends before backups retain their usual amount.
-        let logged_peak_bytes = self.workload.occupancy.peak_bytes() + self.noncurrent.bytes();
+        let logged_peak_bytes = self.workload.occupancy.peak_bytes();
         let peak_bytes = logged_peak_bytes.max(self.capacity_bytes() + retained_bytes);
 
         let kind = Kind::OwnDisks { peak_bytes: (peak_bytes * copies) as u64 };
         let description = "Vaultaire on own disks".to_owned();
-        self.on_own_disks(HostingOption::new(option::OWN_DISKS, description, kind, costs))
+        self.on_own_disks(HostingOption {
+            growth_month_nanousd: amount(self.disks(self.growth_bytes() * copies)),
+            ..HostingOption::new(option::OWN_DISKS, description, kind, costs)
+        })
     }
 
     /// The cheapest combination of a cloud class and the age at which objects move there.
@@ -55,9 +58,7 @@ impl Estimator<'_> {
         let spans = self.workload.spans;
         let copies = f64::from(self.inputs.assumptions.stored_copies());
 
-        let noncurrent_bytes = self.noncurrent_on_disks(split, after_days);
-        let peak_bytes = split.occupancy.steady_peak_bytes(spans.request_days.round() as usize)
-            + noncurrent_bytes;
+        let peak_bytes = split.occupancy.steady_peak_bytes(spans.request_days.round() as usize);
         let free_times = providers::free_egress_times_stored(book);
         let is_egress_free =
             free_times > 0 && split.cloud.read_bytes_beyond(free_times, spans) <= 0.0;
@@ -73,27 +74,17 @@ impl Estimator<'_> {
             book.provider,
             destination.class().name
         );
-        let costs = self.split_costs(destination, split, noncurrent_bytes);
+        let costs = self.split_costs(destination, split);
         let option = HostingOption::new(option::OWN_DISKS_AND_CLOUD, description, kind, costs);
 
         let mut option = self.on_own_disks(option);
+        option.growth_month_nanousd = self.growth_at(destination);
         option.redundancy += ", then provider's";
         option.survives += ", which only objects in the cloud survive";
         option
     }
 
-    /// A version that is replaced on the disks stays there until it has been noncurrent for the rule's age.
-    fn noncurrent_on_disks(&self, split: &Split, after_days: u32) -> f64 {
-        let replaced_per_day = split.disk_deleted_bytes as f64 / self.workload.spans.request_days;
-        (replaced_per_day * f64::from(after_days)).min(self.noncurrent.bytes())
-    }
-
-    fn split_costs(
-        &self,
-        destination: &Destination<'_>,
-        split: &Split,
-        noncurrent_disk_bytes: f64,
-    ) -> Costs {
+    fn split_costs(&self, destination: &Destination<'_>, split: &Split) -> Costs {
         let assumptions = self.inputs.assumptions;
         let book = destination.book;
         let class = destination.class();
@@ -103,8 +94,7 @@ impl Estimator<'_> {
             split.disk_byte_seconds as f64 / (self.workload.spans.storage_days * DAY_S as f64);
         let retained_bytes =
             self.retained_bytes(split.disk_deleted_bytes + split.cloud.written_bytes);
-        let disk_bytes = (young_bytes + noncurrent_disk_bytes + retained_bytes)
-            * f64::from(assumptions.stored_copies());
+        let disk_bytes = (young_bytes + retained_bytes) * f64::from(assumptions.stored_copies());
 
         let cloud_deleted_bytes = self.workload.deleted_bytes - split.disk_deleted_bytes;
         let retention = rent(book, class.storage, self.retained_bytes(cloud_deleted_bytes));
@@ -121,8 +111,7 @@ impl Estimator<'_> {
             + for_bytes(book, class.retrieval, moved_bytes)
             + self.sending_all(book, split.cloud.read_bytes());
 
-        let noncurrent_cloud_bytes = self.noncurrent.bytes() - noncurrent_disk_bytes;
-        let mut costs = self.at_destination(destination, &split.cloud, noncurrent_cloud_bytes);
+        let mut costs = self.at_destination(destination, &split.cloud);
         costs.storage_nanousd += amount(self.disks(disk_bytes) + retention);
         costs.requests_nanousd +=
             amount(background + self.monthly(split.cloud.parts as f64 * part_price));

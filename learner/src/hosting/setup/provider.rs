@@ -5,10 +5,9 @@ use std::slice;
 
 use crate::hosting::option::Feature;
 use crate::hosting::setup::Setup;
-use crate::hosting::workload::age_transitions;
-use crate::lifecycle::change::{Change, NamedTransition, NewRule};
+use crate::hosting::{Inputs, features};
+use crate::lifecycle::change::Change;
 use crate::lifecycle::commands::quoted;
-use crate::lifecycle::file::FileRule;
 use crate::lifecycle::{Transition, json};
 use crate::provider::Provider;
 use crate::text;
@@ -22,32 +21,54 @@ impl Setup<'_> {
             Feature::Stay => {}
             Feature::LifecycleRules => self.set_rules(provider, advice.change.clone()),
             Feature::AgeRule => {
-                self.set_rules(provider, self.for_all_objects(&age_transitions(self.inputs)))
+                self.move_all_objects(provider, &features::age_transitions(self.inputs))
             }
             Feature::IntelligentTiering(tier) => match provider {
                 Provider::Amazon => {
-                    let at_once = Transition { days: 0, tier };
-                    self.set_rules(provider, self.for_all_objects(&[at_once]));
+                    self.move_all_objects(provider, &[Transition { days: 0, tier }])
                 }
-                Provider::Google => self.enable_autoclass(),
+                Provider::Google => {
+                    self.add_expiration(provider);
+                    self.enable_autoclass();
+                }
                 Provider::Azure => {
+                    self.add_expiration(provider);
+
                     let class = &self.inputs.book.tiers[tier].name;
-                    self.step(&format!("Enable {class} for the storage account."), Vec::new());
+                    let instruction = format!(
+                        "Remove lifecycle actions that change the tier, and enable {class} for the storage account."
+                    );
+                    self.step(&instruction, Vec::new());
                 }
             },
         }
     }
 
+    /// The days of the expiration that `--keep-versions` adds to a versioned bucket.
+    fn new_expiration_days(&self) -> Option<u32> {
+        let Inputs { log, advice, .. } = self.inputs;
+        let change = &advice.change;
+
+        let days = change.buckets.iter().find_map(|bucket| change.new_versions_days(bucket));
+        days.filter(|_| log.versions.has_versioned_bucket())
+    }
+
+    fn add_expiration(&mut self, provider: Provider) {
+        if self.new_expiration_days().is_some() {
+            let current = self.inputs.advice.change.clone();
+            self.set_rules(
+                provider,
+                Change { rules: Vec::new(), dropped: BTreeSet::new(), ..current },
+            );
+        }
+    }
+
     /// The estimate of a migration leaves out the versions that `--keep-versions` expires.
     pub(super) fn expire_versions(&mut self) {
-        let advice = self.inputs.advice;
-        let current = &advice.change;
-        let days = current.buckets.iter().find_map(|bucket| current.new_versions_days(bucket));
-        let Some(days) = days.filter(|_| advice.noncurrent_versions.versions > 0) else { return };
+        let Some(days) = self.new_expiration_days() else { return };
 
-        if let Some(provider) = advice.rules_provider {
-            let change = Change { rules: Vec::new(), dropped: BTreeSet::new(), ..current.clone() };
-            self.set_rules(provider, change);
+        if let Some(provider) = self.inputs.advice.rules_provider {
+            self.add_expiration(provider);
         }
         let instruction = format!(
             "Wait until a lifecycle rule at the source has deleted the versions that have been \
@@ -132,35 +153,13 @@ impl Setup<'_> {
         }
 
         if !commands.is_empty() {
-            self.step("Apply the lifecycle rules. They keep the current expirations.", commands);
+            self.step(&apply_instruction(&change), commands);
         }
     }
 
-    /// Replaces all current transitions by these.
-    fn for_all_objects(&self, transitions: &[Transition]) -> Change {
-        let current = &self.inputs.advice.change;
-        let named = transitions.iter().map(|transition| NamedTransition {
-            days: transition.days,
-            storage_class: self.inputs.book.tiers[transition.tier].name.clone(),
-        });
-        let transitions: Vec<NamedTransition> = named.collect();
-
-        let rules = current.buckets.iter().map(|bucket| NewRule {
-            bucket: bucket.clone(),
-            transitions: transitions.clone(),
-            ..NewRule::default()
-        });
-        let moves =
-            |rule: &FileRule| rule.parts.iter().any(|(_, part)| !part.transitions.is_empty());
-        let present = &current.present.rules;
-        let dropped = (0..present.len()).filter(|place| moves(&present[*place]));
-
-        Change {
-            rules: rules.collect(),
-            dropped: dropped.collect(),
-            moves_noncurrent: self.inputs.advice.noncurrent_versions.versions > 0,
-            ..current.clone()
-        }
+    fn move_all_objects(&mut self, provider: Provider, transitions: &[Transition]) {
+        let buckets = &self.inputs.advice.change.buckets;
+        self.set_rules(provider, features::for_all_objects(self.inputs, transitions, buckets));
     }
 
     fn enable_autoclass(&mut self) {
@@ -177,4 +176,19 @@ impl Setup<'_> {
             commands,
         );
     }
+}
+
+/// Names what the new rules take away from the current ones.
+fn apply_instruction(change: &Change) -> String {
+    let mut instruction =
+        "Apply the lifecycle rules. They keep the current expirations.".to_owned();
+
+    let dropped: Vec<String> = change.dropped_names().map(|name| format!("{name:?}")).collect();
+    if !dropped.is_empty() {
+        instruction += &format!(" They replace the transitions of {}.", dropped.join(", "));
+    }
+    if !change.kept_classes.is_empty() {
+        instruction += &format!(" Transitions to {} stay.", change.kept_classes.join(" and "));
+    }
+    instruction
 }

@@ -8,12 +8,11 @@ use super::{
     GIB, MONTH_DAYS, Simulation, TB, assert_dollars, aws_egress, find, line, outside, read_daily,
     unread,
 };
-use crate::advice::Advice;
 use crate::advice::besides::BesideKind;
 use crate::bill::decisions::RecordingOptions;
 use crate::hosting::assumptions::Assumptions;
 use crate::hosting::background::{self, CloudUse};
-use crate::hosting::option::{self, Kind};
+use crate::hosting::option;
 use crate::hosting::setup;
 use crate::lifecycle::file::LifecycleFile;
 use crate::options::Options;
@@ -233,101 +232,6 @@ fn listings_grow_with_write_epochs_and_not_with_uploads() {
     assert_dollars(listings(1e6), dollars(1_000.0 + 1_728.0 * 8.0));
 }
 
-/// The log's bucket also has noncurrent versions of 1 TB each.
-fn with_versions(
-    lines: &str,
-    (count, class): (u64, &str),
-    rules: &str,
-    versions_days: Option<u32>,
-) -> Simulation {
-    let present_rules = LifecycleFile::parse(rules, &books::builtin()).unwrap();
-    let options =
-        Options { allow_archive: false, present_rules, versions_days, ..Options::default() };
-    let mut simulation = Simulation::with_options(lines, options);
-
-    (0..count).for_each(|_| simulation.log.stats.inventory.count_noncurrent("b", TB, class));
-    simulation.advice =
-        Advice::of_log(&simulation.log, &simulation.book, &simulation.options).unwrap();
-    simulation
-}
-
-fn versioned(versions_days: Option<u32>) -> Simulation {
-    with_versions(&unread(10 * TB, 360), (200, "STANDARD"), "", versions_days)
-}
-
-#[test]
-fn noncurrent_versions_move_to_colder_classes_instead_of_justifying_a_move() {
-    let simulation = versioned(None);
-    let hosting = simulation.compare(&outside());
-    assert_eq!(
-        find(&hosting, &hosting.recommended).costs.exit_fee_nanousd,
-        0,
-        "{:?}",
-        hosting.verdict
-    );
-
-    let plain = Simulation::new(&unread(10 * TB, 360)).compare(&outside());
-    let added = |name: &str| find(&hosting, name).month_nanousd - find(&plain, name).month_nanousd;
-    let gibibytes = (200 * TB) as f64 / GIB as f64;
-    let average_price = (30.0 * 0.023 + 60.0 * 0.0125 + 1006.0 * 0.004) / 1096.0;
-
-    assert_dollars(added(option::STAY), gibibytes * 0.023);
-    for name in [option::INTELLIGENT_TIERING, option::AGE_RULE] {
-        assert_dollars(added(name), gibibytes * average_price);
-
-        let rules = &simulation.setup(&outside(), name)["rules-1.json"];
-        assert!(rules.contains("NoncurrentVersionTransitions"), "{rules}");
-    }
-}
-
-#[test]
-fn expired_versions_count_only_for_the_option_that_changes_nothing() {
-    let hosting = versioned(Some(30)).compare(&outside());
-    let plain = Simulation::new(&unread(10 * TB, 360)).compare(&outside());
-
-    for found in &hosting.options {
-        let is_same = found.ranked_cost_nanousd == find(&plain, &found.name).ranked_cost_nanousd;
-        assert_eq!(is_same, found.name != option::STAY, "{found:?}");
-    }
-}
-
-#[test]
-fn a_migration_begins_by_expiring_the_versions_that_it_does_not_count() {
-    let files = versioned(Some(30)).setup(&outside(), option::OWN_DISKS);
-    let (before_migration, _) = files[setup::STEPS_FILE].split_once("vaultaire migrate").unwrap();
-
-    assert!(before_migration.contains("file://rules-1.json"), "{files:?}");
-    let rules = &files["rules-1.json"];
-    assert!(
-        rules.contains("NoncurrentVersionExpiration") && !rules.contains("Transitions"),
-        "{rules}"
-    );
-}
-
-/// A dump of 1 TB is replaced every day, and its versions expire after some days. Another bucket has no rules.
-fn daily_dumps(kept_days: u64) -> Simulation {
-    let rule = serde_json::json!({ "Status": "Enabled", "NoncurrentVersionExpiration": { "NoncurrentDays": kept_days } });
-    let rules = serde_json::json!({ "b": { "Rules": [rule] } }).to_string();
-    let dumps: String = (0..200).map(|day| line(day, "dump", "PUT", TB)).collect();
-    let other = line(200, "page", "PUT", 1).replace(",b,", ",c,");
-
-    with_versions(&(dumps + &other), (kept_days, "STANDARD"), &rules, None)
-}
-
-#[test]
-fn noncurrent_versions_pay_each_minimum_storage_duration_once() {
-    let hosting = daily_dumps(35).compare(&outside());
-
-    // They leave STANDARD_IA after 5 of its 30 days.
-    let saving = (5.0 * (0.023 - 0.0125) - 25.0 * 0.0125) * TB as f64 / GIB as f64;
-    assert_dollars(-find(&hosting, option::AGE_RULE).saving_nanousd, -saving);
-
-    // Each dump is billed for 90 days, of which it is noncurrent for 35.
-    let wasabi = find(&hosting, "wasabi").costs.storage_nanousd as f64 / 1e9;
-    let expected = 90.0 * TB as f64 / (1_u64 << 40) as f64 * 7.99 * MONTH_DAYS / 30.0;
-    assert!((wasabi / expected - 1.0).abs() < 0.02, "{wasabi}, not {expected}");
-}
-
 #[test]
 fn colder_classes_do_not_keep_short_lived_data_at_the_provider() {
     let days = (0..120).map(|day: u64| {
@@ -339,26 +243,57 @@ fn colder_classes_do_not_keep_short_lived_data_at_the_provider() {
     assert_eq!(hosting.recommended, "backblaze-b2", "{:?}", hosting.verdict);
 }
 
-#[test]
-fn versions_that_expire_early_reach_no_colder_class_and_no_cloud() {
-    let hosting = daily_dumps(14).compare(&outside());
-    assert!(find(&hosting, option::INTELLIGENT_TIERING).saving_nanousd <= 0, "{hosting:?}");
+/// 100 GiB are written every day and never read, and a rule archives them after some days.
+fn archived_after(days: u32, log_days: u64) -> Simulation {
+    let rule = serde_json::json!({ "ID": "archive", "Status": "Enabled", "Transitions": [
+        { "Days": 45, "StorageClass": "STANDARD_IA" },
+        { "Days": days, "StorageClass": "DEEP_ARCHIVE" },
+    ] });
+    let rules = serde_json::json!({ "Rules": [rule] }).to_string();
+    let present_rules = LifecycleFile::parse(&rules, &books::builtin()).unwrap();
 
-    // Two copies of the dump, of its versions, and of what backups retain for seven days.
-    let kind = &find(&hosting, option::OWN_DISKS_AND_CLOUD).kind;
-    let Kind::OwnDisksAndCloud { peak_bytes, .. } = kind else { panic!("{kind:?}") };
-    assert!(*peak_bytes >= 2 * (1 + 14 + 7) * TB, "{peak_bytes}");
+    let lines: String =
+        (0..log_days).map(|day| line(day, &day.to_string(), "PUT", 100 * GIB)).collect();
+    Simulation::with_options(
+        &lines,
+        Options { allow_archive: false, present_rules, ..Options::default() },
+    )
 }
 
 #[test]
-fn the_exit_fee_includes_the_retrieval_of_noncurrent_versions() {
-    let exit_fee = |class: &str| {
-        let hosting = with_versions(&unread(TB, 360), (100, class), "", None).compare(&outside());
-        find(&hosting, "backblaze-b2").costs.exit_fee_nanousd
-    };
+fn new_rules_keep_a_transition_to_a_colder_class() {
+    for archive_days in [90, 1_000] {
+        let simulation = archived_after(archive_days, 200);
 
-    let gibibytes = (100 * TB) as f64 / GIB as f64;
-    assert_dollars(exit_fee("GLACIER_IR") - exit_fee("STANDARD"), gibibytes * 0.03);
+        for name in [option::LIFECYCLE_RULES, option::INTELLIGENT_TIERING, option::AGE_RULE] {
+            let files = simulation.setup(&outside(), name);
+            assert!(files["rules-1.json"].contains("DEEP_ARCHIVE"), "{name}: {files:?}");
+        }
+
+        let files = simulation.setup(&outside(), option::INTELLIGENT_TIERING);
+        assert!(!files["rules-1.json"].contains("STANDARD_IA"), "{files:?}");
+        assert!(files[setup::STEPS_FILE].contains("DEEP_ARCHIVE"), "{files:?}");
+    }
+
+    // The estimate has that transition too: after 30 days in STANDARD, objects spend 60 in STANDARD_IA.
+    let hosting = archived_after(90, 200).compare(&outside());
+    let gibibyte_days = |from_age: f64| 100.0 * (199.0 - from_age).powi(2) / 2.0;
+    let expected =
+        (gibibyte_days(0.0) * 0.023 - gibibyte_days(31.0) * 0.0105 - gibibyte_days(90.0) * 0.01151)
+            / 199.0;
+
+    let found = find(&hosting, option::AGE_RULE).costs.storage_nanousd as f64 / 1e9;
+    assert!((found / expected - 1.0).abs() < 0.01, "{found}, not {expected}");
+}
+
+#[test]
+fn a_move_must_also_pay_if_the_data_keeps_growing() {
+    let hosting = archived_after(300, 200).compare(&outside());
+
+    // The data is young on average, so the other provider ranks first.
+    assert_eq!(hosting.ranked()[0].name, "backblaze-b2", "{hosting:?}");
+    assert!(!find(&hosting, &hosting.recommended).leaves_provider(), "{:?}", hosting.verdict);
+    assert!(hosting.verdict.concat().contains("keeps growing by 3"), "{:?}", hosting.verdict);
 }
 
 #[test]

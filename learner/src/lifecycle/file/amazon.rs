@@ -6,6 +6,7 @@ use vaultaire_proto::prices::Book;
 
 use crate::lifecycle::Rule;
 use crate::lifecycle::file::FileRule;
+use crate::lifecycle::noncurrent::{AgeFrom, NoncurrentRule};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
@@ -16,6 +17,7 @@ struct AmazonRule {
     filter: Filter,
     transitions: Vec<Action>,
     expiration: Action,
+    noncurrent_version_transitions: Vec<Action>,
     noncurrent_version_expiration: Action,
     abort_incomplete_multipart_upload: Action,
 }
@@ -37,6 +39,7 @@ struct Action {
     #[serde(alias = "NoncurrentDays", alias = "DaysAfterInitiation")]
     days: Option<u32>,
     storage_class: String,
+    newer_noncurrent_versions: Option<u32>,
 }
 
 pub fn archives_small(configuration: &Value) -> bool {
@@ -46,19 +49,18 @@ pub fn archives_small(configuration: &Value) -> bool {
 pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     let written = with_filter(Map::deserialize(value)?);
     let found = AmazonRule::deserialize(&written)?;
-    let mut rule = FileRule {
-        name: found.id,
-        without_transitions: without_transitions(written.clone()),
-        written: written.into(),
-        ..FileRule::default()
-    };
+    let mut rule = FileRule { name: found.id, written: written.into(), ..FileRule::default() };
     let filter = found.filter.and.as_deref().unwrap_or(&found.filter);
     let acts = !found.transitions.is_empty() || found.expiration.days.is_some();
     if !found.status.eq_ignore_ascii_case("Enabled") {
         return Ok(rule);
     }
-    rule.filtered_versions_days = found.noncurrent_version_expiration.days;
+    let expiration = found.noncurrent_version_expiration;
     if filter.tag.is_some() || !filter.tags.is_empty() {
+        rule.expires_tagged_versions = expiration.days.is_some();
+        let acts = acts
+            || rule.expires_tagged_versions
+            || !found.noncurrent_version_transitions.is_empty();
         rule.unpriced
             .extend(acts.then(|| "is for objects with tags, which logs do not show".to_owned()));
         return Ok(rule);
@@ -70,11 +72,22 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
         ..Rule::default()
     };
     if part == Rule::default() {
-        rule.versions_days = rule.filtered_versions_days.take();
+        rule.versions_days = expiration.days;
         rule.uploads_days = found.abort_incomplete_multipart_upload.days;
     }
+
+    for action in found.noncurrent_version_transitions {
+        let days = action.days.unwrap_or(0);
+        let transitions = Vec::from_iter(rule.transition(book, days, &action.storage_class));
+        rule.noncurrent_parts.push(noncurrent_part(&action, Rule { transitions, ..part.clone() }));
+    }
+    if expiration.days.is_some() {
+        let expiring = Rule { expires_days: expiration.days, ..part.clone() };
+        rule.noncurrent_parts.push(noncurrent_part(&expiration, expiring));
+    }
+
     part.expires_days = found.expiration.days;
-    for Action { days, storage_class } in found.transitions {
+    for Action { days, storage_class, .. } in found.transitions {
         match days {
             Some(days) => part.transitions.extend(rule.transition(book, days, &storage_class)),
             None => rule.unpriced.push("moves objects on one day only".to_owned()),
@@ -82,6 +95,11 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     }
     rule.parts.extend(acts.then_some((None, part)));
     Ok(rule)
+}
+
+fn noncurrent_part(action: &Action, rule: Rule) -> (Option<String>, NoncurrentRule) {
+    let newer_versions = action.newer_noncurrent_versions.unwrap_or(0);
+    (None, NoncurrentRule { rule, age_from: AgeFrom::Replacement, newer_versions })
 }
 
 /// Former configurations have `Prefix` in place of `Filter`, and Amazon refuses a mixture of both.
@@ -93,9 +111,17 @@ fn with_filter(mut rule: Map<String, Value>) -> Map<String, Value> {
     rule
 }
 
-/// Removes a rule's transitions. None: no other action remains, such as an expiration or the abort of uploads.
-fn without_transitions(mut rule: Map<String, Value>) -> Option<Value> {
-    rule.remove("Transitions");
-    let acts = rule.keys().any(|key| !["ID", "Status", "Filter"].contains(&key.as_str()));
-    acts.then(|| rule.into())
+/// None: no action remains, such as an expiration or the abort of uploads.
+pub fn without_transitions(mut rule: Value, is_kept: impl Fn(&str) -> bool) -> Option<Value> {
+    let fields = rule.as_object_mut()?;
+
+    if let Some(Value::Array(mut transitions)) = fields.remove("Transitions") {
+        transitions.retain(|transition| transition["StorageClass"].as_str().is_some_and(&is_kept));
+        if !transitions.is_empty() {
+            fields.insert("Transitions".to_owned(), transitions.into());
+        }
+    }
+
+    let acts = fields.keys().any(|key| !["ID", "Status", "Filter"].contains(&key.as_str()));
+    acts.then_some(rule)
 }

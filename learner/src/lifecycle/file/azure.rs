@@ -8,6 +8,7 @@ use vaultaire_proto::prices::Book;
 
 use crate::lifecycle::Rule;
 use crate::lifecycle::file::FileRule;
+use crate::lifecycle::noncurrent::{AgeFrom, NoncurrentRule};
 
 const MOVE: &str = "tierTo";
 
@@ -36,23 +37,49 @@ struct Filters {
 pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     let written = without_nulls(value);
     let AzureRule { name, enabled, definition } = AzureRule::deserialize(&written)?;
-    let without_transitions = without_transitions(written.clone());
-    let mut rule = FileRule { name, written, without_transitions, ..FileRule::default() };
+    let mut rule = FileRule { name, written, ..FileRule::default() };
     let Definition { filters, actions } = definition;
     if enabled == Some(false) {
         return Ok(rule);
     }
-    rule.filtered_versions_days =
-        actions.get("version").and_then(|all| age_days(all.get("delete")?));
+    let versions_days = actions.get("version").and_then(|all| age_days(all.get("delete")?));
     if !filters.blob_index_match.is_empty() {
+        rule.expires_tagged_versions = versions_days.is_some();
         rule.unpriced.push("is for blobs with tags, which logs do not show".to_owned());
         return Ok(rule);
     }
-    if filters.prefix_match.is_empty() {
-        rule.versions_days = rule.filtered_versions_days.take();
+
+    let current = part(&mut rule, actions.get("baseBlob"), book);
+    let noncurrent = part(&mut rule, actions.get("version"), book);
+    rule.unpriced.dedup();
+
+    let paths = filters.prefix_match.iter().map(|path| {
+        let (container, prefix) = path.split_once('/').unwrap_or((path, ""));
+        (Some(container.to_owned()), prefix.to_owned())
+    });
+    let mut paths: Vec<(Option<String>, String)> = paths.collect();
+    if paths.is_empty() {
+        rule.versions_days = versions_days;
+        paths.push((None, String::new()));
     }
+
+    for (container, prefix) in paths {
+        let of_versions = NoncurrentRule {
+            rule: Rule { prefix: prefix.clone(), ..noncurrent.clone() },
+            age_from: AgeFrom::Creation,
+            newer_versions: 0,
+        };
+        rule.noncurrent_parts.push((container.clone(), of_versions));
+        rule.parts.push((container, Rule { prefix, ..current.clone() }));
+    }
+    Ok(rule)
+}
+
+/// The actions of a rule on blobs or on versions.
+fn part(rule: &mut FileRule, actions: Option<&BTreeMap<String, Value>>, book: &Book) -> Rule {
     let mut part = Rule::default();
-    for (action, when) in actions.get("baseBlob").into_iter().flatten() {
+
+    for (action, when) in actions.into_iter().flatten() {
         match (action.strip_prefix(MOVE), age_days(when)) {
             _ if !when.is_object() => {}
             (_, None) => rule.unpriced.push("depends on the last access of a blob".to_owned()),
@@ -62,14 +89,7 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
             (None, days) => part.expires_days = days,
         }
     }
-    rule.unpriced.dedup();
-    let parts = filters.prefix_match.iter().map(|path| {
-        let (container, prefix) = path.split_once('/').unwrap_or((path, ""));
-        (Some(container.to_owned()), Rule { prefix: prefix.to_owned(), ..part.clone() })
-    });
-    rule.parts = parts.collect();
-    rule.parts.extend(filters.prefix_match.is_empty().then_some((None, part)));
-    Ok(rule)
+    part
 }
 
 fn age_days(when: &Value) -> Option<u32> {
@@ -84,11 +104,13 @@ fn without_nulls(value: &Value) -> Value {
     fields.map(|(name, value)| (name.clone(), without_nulls(value))).collect()
 }
 
-/// Removes a rule's transitions. None: no other action remains.
-fn without_transitions(mut rule: Value) -> Option<Value> {
+/// None: no action remains.
+pub fn without_transitions(mut rule: Value, is_kept: impl Fn(&str) -> bool) -> Option<Value> {
     let actions = rule.pointer_mut("/definition/actions")?.as_object_mut()?;
     if let Some(base) = actions.get_mut("baseBlob").and_then(Value::as_object_mut) {
-        base.retain(|action, _| action == "delete");
+        base.retain(|action, _| {
+            action == "delete" || action.strip_prefix(MOVE).is_some_and(&is_kept)
+        });
     }
     actions.retain(|_, of_kind| of_kind.as_object().is_some_and(|all| !all.is_empty()));
     (!actions.is_empty()).then_some(rule)

@@ -9,6 +9,7 @@ use vaultaire_proto::prices::Book;
 
 use crate::lifecycle::Rule;
 use crate::lifecycle::file::FileRule;
+use crate::lifecycle::noncurrent::{AgeFrom, NoncurrentRule};
 
 #[derive(Debug, Deserialize)]
 struct GoogleRule {
@@ -47,22 +48,21 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
             action.storage_class.as_ref().unwrap_or(&action.kind)
         ),
         written: value.clone(),
-        without_transitions: action.storage_class.is_none().then(|| value.clone()),
         ..FileRule::default()
     };
-    let is_of_former = condition.is_live == Some(false)
+    let is_of_noncurrent = condition.is_live == Some(false)
         || condition.days_since_noncurrent_time.is_some()
         || condition.num_newer_versions.is_some();
     let is_of_all = condition.matches_prefix.is_empty();
+    let days = condition.days_since_noncurrent_time.unwrap_or(days);
+
     let mut part = Rule::default();
     match (action.kind.as_str(), &action.storage_class, condition.others.keys().next()) {
         (_, _, Some(other)) => rule.unpriced.push(format!("has the condition {other}")),
-        ("Delete", ..) if is_of_former => {
-            let days = condition.days_since_noncurrent_time.unwrap_or(days);
+        ("Delete", ..) if is_of_noncurrent => {
             rule.versions_days = is_of_all.then_some(days);
-            rule.filtered_versions_days = (!is_of_all).then_some(days);
+            part.expires_days = Some(days);
         }
-        _ if is_of_former => {}
         ("Delete", ..) if condition.matches_storage_class.is_empty() => {
             part.expires_days = Some(days)
         }
@@ -70,8 +70,33 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
         (_, Some(class), _) => part.transitions.extend(rule.transition(book, days, class)),
         _ => rule.uploads_days = is_of_all.then_some(days),
     }
-    let prefixes = condition.matches_prefix.into_iter().chain(is_of_all.then(String::new));
-    let parts = prefixes.map(|prefix| (None, Rule { prefix, ..part.clone() }));
-    rule.parts = parts.filter(|_| part != Rule::default()).collect();
+    if part == Rule::default() {
+        return Ok(rule);
+    }
+
+    let age_from = match condition.days_since_noncurrent_time {
+        Some(_) => AgeFrom::Replacement,
+        None => AgeFrom::Creation,
+    };
+    // Google counts the live version among the newer ones.
+    let newer_versions = condition.num_newer_versions.unwrap_or(0).saturating_sub(1);
+
+    for prefix in condition.matches_prefix.into_iter().chain(is_of_all.then(String::new)) {
+        let part = Rule { prefix, ..part.clone() };
+
+        // Without `isLive`, a rule applies to all versions.
+        if condition.is_live != Some(true) {
+            let noncurrent = NoncurrentRule { rule: part.clone(), age_from, newer_versions };
+            rule.noncurrent_parts.push((None, noncurrent));
+        }
+        if !is_of_noncurrent {
+            rule.parts.push((None, part));
+        }
+    }
     Ok(rule)
+}
+
+/// Each of Google's rules has one action.
+pub fn without_transitions(rule: Value, is_kept: impl Fn(&str) -> bool) -> Option<Value> {
+    rule["action"]["storageClass"].as_str().is_none_or(is_kept).then_some(rule)
 }

@@ -36,7 +36,7 @@ fn rules_of_amazon_are_read() {
     assert!(told.contains("ONEZONE_IA") && told.contains("tagged is for objects with tags"));
     let old = &file.rules[1].written;
     assert_eq!((&old["Filter"], old.get("Prefix")), (&json!({ "Prefix": "a/" }), None));
-    let rest = file.rules[0].without_transitions.as_ref().unwrap();
+    let rest = file.rules[0].without_transitions(Provider::Amazon, &[]).unwrap();
     assert_eq!((rest.get("Transitions"), &rest["Expiration"]["Days"]), (None, &json!(400)));
     let several = LifecycleFile::parse(&format!(r#"{{ "one": {text} }}"#), &book).unwrap();
     assert_eq!(fate(&several, &book, "one", "logs/a"), "30 STANDARD_IA, 400 gone");
@@ -57,7 +57,8 @@ fn rules_of_azure_are_read() {
     let fates = fates.map(|(bucket, key)| fate(&file, &book, bucket, key));
     assert_eq!(fates, ["30 Cool, 365 gone", "", "30 Cool, 365 gone"]);
     assert!(file.warnings().collect::<String>().contains("depends on the last access"));
-    let rest = &file.rules[0].without_transitions.as_ref().unwrap()["definition"]["actions"];
+    let rest =
+        &file.rules[0].without_transitions(Provider::Azure, &[]).unwrap()["definition"]["actions"];
     assert_eq!(
         *rest,
         json!({ "baseBlob": { "delete": { "daysAfterCreationGreaterThan": 365.0 } } })

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use crate::logs::json::fields::{Count, or_nothing, text};
+use crate::logs::json::fields::{Count, or_default, or_nothing, text};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -23,6 +23,15 @@ pub struct EventRecord {
     pub parameters: Parameters,
     #[serde(rename = "additionalEventData", deserialize_with = "or_nothing")]
     pub additional: Additional,
+    #[serde(rename = "responseElements", deserialize_with = "or_default")]
+    pub response: Response,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Response {
+    #[serde(rename = "x-amz-version-id", deserialize_with = "text")]
+    pub version: Option<String>,
 }
 
 #[derive(Debug, Default, Deserialize)]

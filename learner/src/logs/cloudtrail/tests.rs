@@ -86,7 +86,6 @@ fn what_failed_or_is_no_objects_is_ignored() {
         get(),
         with(get(), "/errorCode", json!("AccessDenied")),
         with(get(), "/eventSource", json!("ec2.amazonaws.com")),
-        with(event(2, "DeleteObject", "k", (0, 0)), "/requestParameters/versionId", json!("v1")),
         event(3, "RestoreObject", "k", (0, 0)),
         event(4, "DeleteObjects", "", (100, 100)),
         event(5, "PolishObject", "k", (0, 0)),
@@ -97,7 +96,7 @@ fn what_failed_or_is_no_objects_is_ignored() {
     assert_eq!(of(&log, "k").len(), 1);
     let told = &log.stats;
     let counts = (told.lines, told.ignored, told.keyless, told.unknown, told.garbage);
-    assert_eq!(counts, (10, 4, 1, 1, 3));
+    assert_eq!(counts, (9, 3, 1, 1, 3));
     assert_eq!(told.first_unknown.as_deref(), Some("PolishObject"));
     assert!(told.warnings().iter().any(|one| one.contains("deleted objects without saying which")));
 }

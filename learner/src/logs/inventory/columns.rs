@@ -8,7 +8,7 @@ use csv::StringRecord;
 
 use crate::error::Error;
 use crate::logs::keys::{self, Plus};
-use crate::logs::listings::{Listing, Listings};
+use crate::logs::listings::{Listing, Listings, VersionFields};
 use crate::logs::locks::LockedVersion;
 use crate::logs::numbers::NumberFormat;
 use crate::logs::tables::{self, Header};
@@ -56,6 +56,8 @@ enum Field {
     Deleted,
     RetainedUntil,
     LegalHold,
+    /// The tier of an object within Intelligent-Tiering.
+    AccessTier,
     BlobType,
 }
 
@@ -71,6 +73,8 @@ const AMAZON: &[(Field, &str)] = &[
     (Field::Class, "StorageClass"),
     (Field::IsNoObject, "IsDeleteMarker"),
     (Field::IsLatest, "IsLatest"),
+    (Field::Version, "VersionId"),
+    (Field::AccessTier, "IntelligentTieringAccessTier"),
     (Field::RetainedUntil, "ObjectLockRetainUntilDate"),
     (Field::LegalHold, "ObjectLockLegalHoldStatus"),
 ];
@@ -102,6 +106,7 @@ const GOOGLE: &[(Field, &str)] = &[
     (Field::Class, "storageClass"),
     (Field::Moved, "timeStorageClassUpdated"),
     (Field::Deleted, "timeDeleted"),
+    (Field::Version, "generation"),
 ];
 
 /// The column index of each field in one table.
@@ -119,6 +124,7 @@ pub struct Columns<'a> {
     written: TimeColumn,
     moved: TimeColumn,
     retained: TimeColumn,
+    deleted: TimeColumn,
     sizes: NumberFormat,
 }
 
@@ -171,7 +177,7 @@ impl<'a> Columns<'a> {
             }
         }
         let (provider, bucket) = (is_betrayed.then_some(wording), bucket.unwrap_or_default());
-        let (written, moved, retained) = Default::default();
+        let (written, moved, retained, deleted) = Default::default();
         let sizes = NumberFormat::default();
         Ok(Self {
             header,
@@ -183,6 +189,7 @@ impl<'a> Columns<'a> {
             written,
             moved,
             retained,
+            deleted,
             sizes,
         })
     }
@@ -203,23 +210,24 @@ impl<'a> Columns<'a> {
             return Err("its column count is wrong");
         }
         if self.is(row, Field::IsNoObject) {
+            self.take_delete_marker(row, log);
             return Ok(());
         }
         let size_bytes = size_bytes(self.text(row, Field::Size), &mut self.sizes)?;
         let (written_s, moved_s) = self.times(row)?;
         let locked_until_s = self.locked_until_s(row);
+        let version = self.version(row).map(|fields| VersionFields { locked_until_s, ..fields });
         let (bucket, key) = self.name(row)?;
         let class = self.class(row);
-        let listing = Listing { bucket, key: &key, size_bytes, written_s, class, moved_s };
-        let is_noncurrent = self.is_former(row);
+        let listing = Listing { bucket, key: &key, size_bytes, written_s, class, moved_s, version };
 
         if let Some(until_s) = locked_until_s {
             let stats = log.stats();
             let class = class.unwrap_or_default();
-            let version = LockedVersion { bucket, class, size_bytes, until_s, is_noncurrent };
+            let version = LockedVersion { bucket, class, size_bytes, until_s };
             stats.locked.add(version, stats.table_listed_s);
         }
-        if is_noncurrent {
+        if self.is_former(row) {
             log.add_noncurrent(listing);
             return Ok(());
         }
@@ -230,6 +238,50 @@ impl<'a> Columns<'a> {
         }
         log.add_current(listing);
         Ok(())
+    }
+
+    /// A marker costs nothing, so one that cannot be read is no error. At Azure, the row is a directory.
+    fn take_delete_marker(&mut self, row: &StringRecord, log: &mut dyn Listings) {
+        let version = self.version(row);
+
+        if self.wording == Provider::Amazon
+            && let Ok((written_s @ Some(_), _)) = self.times(row)
+            && let Ok((bucket, key)) = self.name(row)
+        {
+            log.add_delete_marker(Listing {
+                bucket,
+                key: &key,
+                size_bytes: 0,
+                written_s,
+                class: None,
+                moved_s: None,
+                version,
+            });
+        }
+    }
+
+    /// None: the table has no column that could mark a version as noncurrent.
+    fn version(&mut self, row: &StringRecord) -> Option<VersionFields> {
+        let marks = [Field::IsLatest, Field::Snapshot, Field::Deleted, Field::IsDeleted];
+        marks.into_iter().find_map(|field| self.places[field as usize])?;
+
+        let fields = VersionFields::with_id(self.text(row, Field::Version));
+        let noncurrent_s = match self.text(row, Field::Deleted) {
+            "" | "0" => None,
+            text => self.deleted.read(text).ok().filter(|at_s| *at_s <= TIME_MAX_S),
+        };
+        let idle_days_max = match self.text(row, Field::AccessTier) {
+            "FREQUENT" => Some(30),
+            "INFREQUENT" => Some(90),
+            _ => None,
+        };
+
+        Some(VersionFields {
+            proves_versioning: fields.proves_versioning && self.wording != Provider::Google,
+            noncurrent_s,
+            idle_days_max,
+            ..fields
+        })
     }
 
     /// It is empty if the table has no such column, or the row no value.
@@ -292,6 +344,13 @@ impl<'a> Columns<'a> {
     }
 
     fn class<'r>(&self, row: &'r StringRecord) -> Option<&'r str> {
+        // The optional archive tiers of Intelligent-Tiering have the storage prices of these classes.
+        match self.text(row, Field::AccessTier) {
+            "ARCHIVE" => return Some("GLACIER"),
+            "DEEP_ARCHIVE" => return Some("DEEP_ARCHIVE"),
+            _ => {}
+        }
+
         match self.text(row, Field::Class) {
             "" => None,
             name if self.wording == Provider::Google && GOOGLE_STANDARD.contains(&name) => {
@@ -305,7 +364,10 @@ impl<'a> Columns<'a> {
         let has = |field| !matches!(self.text(row, field), "" | "0");
         let is_replaced = match self.text(row, Field::IsLatest) {
             // Azure marks the current version only. A blob from before versioning has no version.
-            "" => has(Field::Version) && self.places[Field::IsLatest as usize].is_some(),
+            "" => {
+                let has_mark = self.places[Field::IsLatest as usize].is_some();
+                self.wording == Provider::Azure && has(Field::Version) && has_mark
+            }
             text if self.wording == Provider::Azure => {
                 has(Field::Version) && text.eq_ignore_ascii_case("false")
             }

@@ -15,7 +15,7 @@ use crate::logs::bounded::{BoundedReader, RECORD_BYTES_MAX};
 use crate::logs::input::Input;
 use crate::logs::inventory::columns::possible_size;
 use crate::logs::inventory::tally::Tally;
-use crate::logs::listings::{Listing, Listings};
+use crate::logs::listings::{Listing, Listings, VersionFields};
 use crate::logs::{TIME_MAX_S, times};
 
 const KIND: &str = "a listing of `aws s3api`";
@@ -54,6 +54,7 @@ enum Field {
     LastModified,
     StorageClass,
     IsLatest,
+    VersionId,
     #[serde(other)]
     Other,
 }
@@ -66,6 +67,7 @@ struct Entry {
     written: String,
     class: String,
     is_latest: Option<bool>,
+    version: String,
 }
 
 struct Reader<'a> {
@@ -140,6 +142,14 @@ impl Reader<'_> {
             Err(why) => self.tally.count_garbage(&self.entry.key, why, self.log),
         }
     }
+
+    fn take_delete_marker(&mut self) {
+        self.entry.size_bytes = Some(0);
+        if let Ok(marker) = self.entry.listing(self.bucket) {
+            self.log.add_delete_marker(marker);
+        }
+        self.tally.count_row(self.log);
+    }
 }
 
 impl<'de> DeserializeSeed<'de> for &mut Reader<'_> {
@@ -203,7 +213,7 @@ impl<'de> Visitor<'de> for &mut Reader<'_> {
             match self.part {
                 Part::Contents => self.take_entry(),
                 Part::CommonPrefixes => self.has_folders = true,
-                Part::DeleteMarkers => self.tally.count_row(self.log),
+                Part::DeleteMarkers => self.take_delete_marker(),
                 Part::NextToken | Part::IsTruncated | Part::Other => {}
             }
             if let Err(error) = self.log.check_room() {
@@ -223,7 +233,8 @@ impl Entry {
             return Err("its LastModified is invalid");
         }
         let class = Some(self.class.as_str()).filter(|name| !name.is_empty());
-        Ok(Listing { bucket, key, size_bytes, written_s, class, moved_s: None })
+        let version = self.is_latest.map(|_| VersionFields::with_id(&self.version));
+        Ok(Listing { bucket, key, size_bytes, written_s, class, moved_s: None, version })
     }
 }
 
@@ -243,7 +254,9 @@ impl<'de> Visitor<'de> for &mut Entry {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<(), A::Error> {
-        [&mut self.key, &mut self.written, &mut self.class].into_iter().for_each(String::clear);
+        [&mut self.key, &mut self.written, &mut self.class, &mut self.version]
+            .into_iter()
+            .for_each(String::clear);
         (self.size_bytes, self.is_latest) = (None, None);
         while let Some(field) = fields.next_key()? {
             match field {
@@ -252,6 +265,7 @@ impl<'de> Visitor<'de> for &mut Entry {
                 Field::LastModified => fields.next_value_seed(Text(&mut self.written))?,
                 Field::StorageClass => fields.next_value_seed(Text(&mut self.class))?,
                 Field::IsLatest => self.is_latest = fields.next_value()?,
+                Field::VersionId => fields.next_value_seed(Text(&mut self.version))?,
                 Field::Other => _ = fields.next_value::<IgnoredAny>()?,
             }
         }

@@ -60,7 +60,15 @@ pub fn read(input: Input, bucket: &str, log: &mut dyn Listings) -> Result<(), Er
         match entry {
             Ok(Entry { written_s, size_bytes, is_rounded, key }) => {
                 let (written_s, class, moved_s) = (Some(written_s), None, None);
-                log.add_current(Listing { bucket, key, size_bytes, written_s, class, moved_s });
+                log.add_current(Listing {
+                    bucket,
+                    key,
+                    size_bytes,
+                    written_s,
+                    class,
+                    moved_s,
+                    version: None,
+                });
                 tally.count_row(log);
                 is_any_rounded |= is_rounded;
             }

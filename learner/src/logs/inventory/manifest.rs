@@ -132,6 +132,10 @@ pub fn newest(files: &[PathBuf]) -> Result<Vec<Manifest>, Error> {
     Ok(newest.into_values().collect())
 }
 
+pub fn count(files: &[PathBuf]) -> usize {
+    files.iter().filter(|path| is_named_so(path)).count()
+}
+
 /// Whether two of the newest manifests may list the same objects.
 pub fn may_overlap(manifests: &[Manifest]) -> bool {
     let sources = manifests.iter().map(|manifest| (manifest.provider, &manifest.source));

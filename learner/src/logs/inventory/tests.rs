@@ -52,7 +52,7 @@ fn shown(listing: Listing<'_>) -> String {
         Some(JUNE_S) => "June".to_owned(),
         Some(at_s) => at_s.to_string(),
     };
-    let Listing { bucket, key, size_bytes, written_s, class, moved_s } = listing;
+    let Listing { bucket, key, size_bytes, written_s, class, moved_s, .. } = listing;
     let (written, class, moved) = (time(written_s), class.unwrap_or("-"), time(moved_s));
     format!("{bucket}|{key}|{size_bytes}|{written}|{class}|{moved}")
 }

@@ -36,3 +36,11 @@ where
         D::Error::custom(format_args!("in the parameters or the data of an event: {error}"))
     })
 }
+
+/// Treats anything but the expected object as an empty one.
+pub fn or_default<'de, D: Deserializer<'de>, T>(deserializer: D) -> Result<T, D::Error>
+where
+    T: for<'any> Deserialize<'any> + Default,
+{
+    Ok(T::deserialize(Value::deserialize(deserializer)?).unwrap_or_default())
+}

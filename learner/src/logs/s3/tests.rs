@@ -165,25 +165,35 @@ fn quotes_within_fields_are_part_of_them() {
 #[test]
 fn a_delete_of_a_noncurrent_version_ends_nothing() {
     let delete = |operation: &str, version: &str| {
-        line(&format!(r#"{operation} k "DELETE /k HTTP/1.1" 204 - - 9 7 - "-" "a" {version} host"#))
+        let query = if version == "-" { String::new() } else { format!("?versionId={version}") };
+        let uri = if operation.starts_with("REST") {
+            format!("DELETE /k{query} HTTP/1.1")
+        } else {
+            "-".to_owned()
+        };
+
+        line(r#"REST.PUT.OBJECT k "PUT /k HTTP/1.1" 200 - - 9 7 - "-" "a" current host"#)
+            + &line(&format!(r#"{operation} k "{uri}" 204 - - 9 7 - "-" "a" {version} host"#))
     };
     for (operation, version, is_access) in [
         ("REST.DELETE.OBJECT", "-", true),
-        ("REST.DELETE.OBJECT", "null", true),
+        ("REST.DELETE.OBJECT", "current", true),
+        ("REST.DELETE.OBJECT", "null", false),
+        ("S3.CREATE.DELETEMARKER", "3HL4kqtJvjVBH40Nrjfkd", true),
         ("REST.DELETE.OBJECT", "3HL4kqtJvjVBH40Nrjfkd", false),
         ("BATCH.DELETE.OBJECT", "3HL4kqtJvjVBH40Nrjfkd", false),
         ("S3.EXPIRE.OBJECT", "3HL4kqtJvjVBH40Nrjfkd", false),
         ("S3.EXPIRE.OBJECT", "-", true),
     ] {
         let log = taken(&delete(operation, version));
-        assert_eq!(log.accesses.len() == 2, is_access, "{operation} {version}");
+        assert_eq!(log.accesses.len() == 3, is_access, "{operation} {version}");
     }
     // A line about S3's own action.
     let own =
         "BATCH.DELETE.OBJECT k - 204 - - 9 - - - - - host SigV4 cipher AuthHeader s3 TLSv1.2 - -";
     assert_eq!(accesses(&taken(&line(own)))[1], (LoggedOperation::Delete, Some(9), None));
     let own = "S3.EXPIRE.OBJECT k - - - - 9 - - - - 3HL4kqtJvjVBH40Nrjfkd -";
-    assert_eq!(taken(&line(own)).stats.ignored, 1);
+    assert_eq!(taken(&line(own)).versions.of_other_keys().count(), 1);
 }
 
 #[test]

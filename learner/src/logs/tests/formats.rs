@@ -174,7 +174,6 @@ fn requests_for_what_belongs_to_an_object_are_no_accesses_of_it() {
         ("POST", "/photos/a?uploads", "200"),
         ("PUT", "/photos/a?partNumber=1&uploadId=x", "200"),
         ("GET", "/photos/a", "404"),
-        ("DELETE", "/photos/a?generation=7", "204"),
         ("DELETE", "/photos/a", "204"),
     ]
     .map(|(method, uri, status)| format!("1735689600000000,{method},{uri},{status},5,0,photos,a\n"))
@@ -184,6 +183,6 @@ fn requests_for_what_belongs_to_an_object_are_no_accesses_of_it() {
     let found: Vec<_> = log.accesses.to_vec().iter().map(|one| one.operation).collect();
     assert_eq!(
         (found, log.stats.ignored),
-        (vec![LoggedOperation::Put, LoggedOperation::Delete], 6)
+        (vec![LoggedOperation::Put, LoggedOperation::Delete], 5)
     );
 }

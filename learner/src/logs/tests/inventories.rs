@@ -107,8 +107,8 @@ fn sizes_that_a_log_does_not_tell_come_from_the_inventory() {
         unknown(40, "REST.DELETE.OBJECT", "nowhere"),
         unknown(50, "REST.GET.OBJECT", "guessed"),
     ];
-    let keys = ["copied", "ranged", "deleted"];
-    let rows = keys.map(|key| row(key, 70, "2025-06-01T00:00:00.000Z")).concat();
+    let rows = ["ranged", "deleted"].map(|key| row(key, 70, "2025-06-01T00:00:00.000Z")).concat()
+        + &row("copied", 70, "2026-01-01T00:00:10.000Z");
     let log = both(&lines.concat(), &rows).unwrap();
     let found = lives(&log).into_iter().map(|(key, life)| (key, life.size_bytes));
     let (keys, sizes): (Vec<_>, Vec<_>) = found.unzip();
@@ -266,10 +266,10 @@ fn objects_change_their_class_as_the_rules_of_the_bucket_moved_them() {
         [at(0, "STANDARD"), at(86_400, "STANDARD_IA"), at(500_000, "GLACIER")]
     );
     assert_eq!(classes(&log, "direct", 0), [at(0, "GLACIER_IR")]);
-    // A new upload is in the class of uploads again.
+    // The listed version comes first. A new upload is in the class of uploads again.
     assert_eq!(
-        classes(&log, "written", 0),
+        classes(&log, "written", 1),
         [at(0, "STANDARD"), at(200_000, "INTELLIGENT_TIERING")]
     );
-    assert_eq!(classes(&log, "written", 1), [at(0, "STANDARD")]);
+    assert_eq!(classes(&log, "written", 2), [at(0, "STANDARD")]);
 }

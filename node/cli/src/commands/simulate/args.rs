@@ -27,7 +27,7 @@ const EXAMPLES: &str = "\
 Examples:
   vaultaire simulate --inventory inventory/ --report saving.html
   vaultaire simulate --log logs/ --inventory inventory/ --lifecycle present.json --rules rules.json
-  vaultaire simulate --log logs/ --inventory inventory/ --outside-percent 100 --setup plan
+  vaultaire simulate --log logs/ --inventory inventory/ --lifecycle present.json --outside-percent 100 --setup plan
 
 ";
 
@@ -48,8 +48,8 @@ How costs are calculated:
 
 Resource requirements:
   With a log, a few hundred bytes of memory per object, regardless of the log's length. The rest spills to TMPDIR: 64 bytes for
-  each request, 30 more for each read and 100 for each decision of the guard, 25 for each noncurrent version, and with
-  --decisions 36 for each move or renewal. The estimate of a cache needs 32 for each read.
+  each request, 30 more for each read and 100 for each decision of the guard, and with --decisions 36 for each move or
+  renewal. The estimate of a cache needs 32 for each read. In a versioned bucket, each version needs about 100 and its key.
   With --policies none, objects that appear only in an inventory use no memory, and twice their key length plus 80 bytes in TMPDIR.";
 
 #[derive(Clone, Debug, clap::Args)]

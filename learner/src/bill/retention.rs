@@ -1,0 +1,252 @@
+//! Determines when a noncurrent version is permanently deleted today. The log decides if it records the deletion, and
+//! otherwise the rules, the locks and the inventories do.
+
+use std::collections::BTreeMap;
+
+use vaultaire_proto::prices::calendar::DAY_S;
+
+use crate::error::Error;
+use crate::lifecycle::noncurrent::VersionTimes;
+use crate::lifecycle::{Lifecycle, due_s};
+use crate::logs::versions::LAG_S;
+use crate::logs::versions::buckets::BucketVersions;
+use crate::logs::versions::history::{KeyVersions, KnownVersion};
+use crate::logs::{Log, TIME_MAX_S};
+use crate::objects::points::end_of_day;
+
+/// The most versions that one version of the log stands for.
+const PREDECESSORS_MAX: usize = 32;
+
+/// What the versions of each bucket show about deletions that no input records.
+#[derive(Debug)]
+pub struct Retention<'a> {
+    log: &'a Log,
+    buckets: BTreeMap<u32, Observed>,
+}
+
+/// A noncurrent version, and the current rules of its bucket.
+#[derive(Clone, Copy, Debug)]
+pub struct Noncurrent<'a> {
+    pub bucket: u32,
+    pub key: &'a str,
+    pub size_bytes: u64,
+    pub times: VersionTimes<'a>,
+    /// None: a rule made it noncurrent, and no input has it.
+    pub known: Option<&'a KnownVersion>,
+    pub rules: &'a Lifecycle,
+}
+
+#[derive(Debug, Default)]
+struct Observed {
+    /// The longest time for which a listed version had been noncurrent.
+    oldest_s: u64,
+    /// The bytes that are missing from an inventory although no known rule expires them, and the shortest time for
+    /// which one of them had been noncurrent by then.
+    missing_bytes: u128,
+    missing_after_s: Option<u64>,
+    /// The listed bytes that no known rule expires, by the days for which they had been noncurrent.
+    listed_bytes_by_days: BTreeMap<u64, u128>,
+    /// `missing_after_s`, if the listed versions agree with it.
+    usual_s: Option<u64>,
+}
+
+impl<'a> Retention<'a> {
+    /// `rules` has those of each bucket.
+    pub fn observe(log: &'a Log, rules: &[Lifecycle]) -> Result<Self, Error> {
+        let mut retention = Self { log, buckets: BTreeMap::new() };
+
+        for key in log.versions.of_accessed_keys().chain(log.versions.of_other_keys()) {
+            let key = key?;
+            retention.observe_key(&key, &rules[key.bucket as usize]);
+        }
+
+        retention.buckets.values_mut().for_each(Observed::conclude);
+        Ok(retention)
+    }
+
+    fn observe_key(&mut self, key: &KeyVersions, rules: &Lifecycle) {
+        let replaced_s = key.replaced_times_s();
+
+        for (index, (known, noncurrent_s)) in key.versions.iter().zip(&replaced_s).enumerate() {
+            let times = VersionTimes {
+                created_s: known.written_s,
+                noncurrent_s: *noncurrent_s,
+                newer_s: &replaced_s[index + 1..],
+            };
+            let version = Noncurrent {
+                bucket: key.bucket,
+                key: &key.key,
+                size_bytes: known.size_bytes.unwrap_or(0),
+                times,
+                known: Some(known),
+                rules,
+            };
+
+            let is_dated = !known.is_undated || known.has_accesses;
+            if is_dated && known.deleted_s.is_none() {
+                self.observe_version(version);
+            }
+        }
+    }
+
+    fn observe_version(&mut self, version: Noncurrent<'_>) {
+        let by_rule_s = self.expiry_s(version, version.rules);
+        let missing_s = self.missing_s(version);
+        let noncurrent_s = version.times.noncurrent_s;
+        let bytes = u128::from(version.size_bytes);
+        let observed = self.buckets.entry(version.bucket).or_default();
+
+        if let Some(at_s) = missing_s {
+            if by_rule_s.is_none_or(|by_rule_s| by_rule_s > at_s + LAG_S) {
+                let age_s = at_s - noncurrent_s;
+                observed.missing_bytes += bytes;
+                observed.missing_after_s =
+                    observed.missing_after_s.into_iter().chain([age_s]).min();
+            }
+        } else if let Some(age_s) =
+            version.listed_s().and_then(|at_s| at_s.checked_sub(noncurrent_s))
+        {
+            observed.oldest_s = observed.oldest_s.max(age_s);
+            if by_rule_s.is_none() {
+                *observed.listed_bytes_by_days.entry(age_s / DAY_S).or_default() += bytes;
+            }
+        }
+    }
+
+    /// The buckets in which something other than the known rules deletes versions, each with the days after which it
+    /// usually does.
+    pub fn unexplained_days(&self) -> impl Iterator<Item = (u32, u64)> {
+        let usual = self.buckets.iter().filter_map(|(bucket, one)| Some((*bucket, one.usual_s?)));
+        usual.map(|(bucket, usual_s)| (bucket, usual_s.div_ceil(DAY_S)))
+    }
+
+    /// When a version is deleted if nothing changes, which may be after the log. None: never, as far as is known.
+    pub fn end_s(&self, version: Noncurrent<'_>) -> Option<u64> {
+        let noncurrent_s = version.times.noncurrent_s;
+        if let Some(deleted_s) = version.known.and_then(|known| known.deleted_s) {
+            return Some(deleted_s.max(noncurrent_s));
+        }
+
+        let observed = self.buckets.get(&version.bucket);
+        let by_rule_s = self.expiry_s(version, version.rules);
+        let listed_s = version.listed_s();
+
+        let end_s = match self.missing_s(version) {
+            // Versions without a date are taken to be the usual stock of their bucket.
+            None if version.is_undated() => None,
+            Some(at_s) if by_rule_s.is_some_and(|by_rule_s| by_rule_s <= at_s + LAG_S) => by_rule_s,
+            Some(at_s) => {
+                let kept_s = observed.and_then(|observed| observed.missing_after_s);
+                Some(kept_s.map_or(at_s, |kept_s| at_s.min(noncurrent_s + kept_s)))
+            }
+            None => by_rule_s.or_else(|| {
+                let usual_s = noncurrent_s + observed?.usual_s?;
+                let is_overdue = listed_s.is_some_and(|at_s| at_s > usual_s + LAG_S);
+                self.unlocked_s(version, usual_s).filter(|_| !is_overdue)
+            }),
+        };
+
+        // A version exists at least until its last listing.
+        end_s.map(|end_s| end_s.max(listed_s.map_or(0, end_of_day)).max(noncurrent_s))
+    }
+
+    /// When some rules delete a version, after its lock. None: never.
+    pub fn expiry_s(&self, version: Noncurrent<'_>, rules: &Lifecycle) -> Option<u64> {
+        let at_s = rules.noncurrent_expiry_s(version.key, version.size_bytes, version.times)?;
+        self.unlocked_s(version, at_s)
+    }
+
+    /// The first time from `at_s` on at which a version has no lock. None: it has a legal hold.
+    fn unlocked_s(&self, version: Noncurrent<'_>, at_s: u64) -> Option<u64> {
+        match self.locked_until_s(version) {
+            Some(TIME_MAX_S..) => None,
+            until_s => Some(at_s.max(until_s.map_or(0, end_of_day))),
+        }
+    }
+
+    /// A version that no inventory lists is taken to have the usual retention of its bucket.
+    pub fn locked_until_s(&self, version: Noncurrent<'_>) -> Option<u64> {
+        match version.known.and_then(|known| known.listed) {
+            Some(listed) => listed.locked_until_s,
+            None if version.known.is_some_and(|known| known.is_undated) => None,
+            None => Some(version.times.created_s + self.facts(version.bucket)?.retention_s()?),
+        }
+    }
+
+    /// The first inventory that should have listed a version, and does not.
+    fn missing_s(&self, version: Noncurrent<'_>) -> Option<u64> {
+        let since_s = version.listed_s().unwrap_or(0).max(version.times.noncurrent_s);
+        self.facts(version.bucket)?.inventory_after(version.times.created_s, since_s)
+    }
+
+    /// How much earlier each version was that a version of the log stands for.
+    ///
+    /// Versions from before the log that expired before the inventory are in no input, unless the log records
+    /// expirations. They are estimated as if the log had also recurred before its beginning. `accessed_s` is the upload
+    /// or the last read of the version.
+    pub fn predecessor_shifts_s(
+        &self,
+        version: Noncurrent<'_>,
+        accessed_s: u64,
+        end_s: u64,
+    ) -> Vec<u64> {
+        let log = self.log;
+        let VersionTimes { created_s, noncurrent_s, .. } = version.times;
+        let Some(facts) = self.facts(version.bucket) else { return Vec::new() };
+        let Some(listed_s) = facts.inventories_s.first() else { return Vec::new() };
+
+        // A bucket whose versions are all much younger has not yet expired any.
+        let oldest_s = self.buckets.get(&version.bucket).map_or(0, |observed| observed.oldest_s);
+        let has_expired_some = oldest_s + LAG_S >= (end_s - noncurrent_s) / 5 * 4;
+
+        // If a rule has made the version noncurrent, the log shows only its upload.
+        let expires_days = version.rules.expires_days(version.key, version.size_bytes);
+        let is_hidden_by_rule =
+            expires_days.is_some_and(|days| due_s(created_s, days) <= noncurrent_s);
+        let (logged_s, last_seen_s) = if is_hidden_by_rule && !facts.logs_expirations {
+            (created_s, accessed_s)
+        } else {
+            (noncurrent_s, noncurrent_s)
+        };
+
+        let is_deleted_in_log = version.known.is_some_and(|known| known.deleted_s.is_some());
+        let is_of_log = (log.first_s..=log.last_s).contains(&logged_s);
+        if is_deleted_in_log || !is_of_log || !has_expired_some || version.is_undated() {
+            return Vec::new();
+        }
+
+        let period_s = end_of_day(log.last_s) - log.first_s / DAY_S * DAY_S;
+        let recorded_until_s = if facts.logs_expirations { log.last_s } else { log.first_s };
+        let first = end_s.saturating_sub(*listed_s).div_ceil(period_s).max(1);
+
+        let shifts_s = (first..).map(|periods| periods * period_s).take(PREDECESSORS_MAX);
+        let shifts_s =
+            shifts_s.take_while(|shift_s| end_s.saturating_sub(*shift_s) > recorded_until_s);
+        shifts_s.filter(|shift_s| last_seen_s < log.first_s + shift_s).collect()
+    }
+
+    fn facts(&self, bucket: u32) -> Option<&BucketVersions> {
+        self.log.versions.versioned(bucket)
+    }
+}
+
+impl Noncurrent<'_> {
+    /// Whether it is unknown since when the version is noncurrent.
+    pub fn is_undated(&self) -> bool {
+        self.known.is_some_and(|known| known.is_undated && !known.has_accesses)
+    }
+
+    fn listed_s(&self) -> Option<u64> {
+        Some(self.known?.listed?.at_s)
+    }
+}
+
+impl Observed {
+    /// A few missing versions, as after gaps in the log, say nothing about a bucket that keeps older ones.
+    fn conclude(&mut self) {
+        self.usual_s = self.missing_after_s.filter(|after_s| {
+            let older = self.listed_bytes_by_days.range((after_s + LAG_S) / DAY_S + 1..);
+            older.map(|(_, bytes)| bytes).sum::<u128>() < self.missing_bytes
+        });
+    }
+}

@@ -1,0 +1,130 @@
+//! Defines the lifecycle rules of each way of staying at the current provider. The estimate and the setup both use this
+//! definition, so the rules that are priced are those that are written.
+
+use vaultaire_proto::prices::Book;
+
+use crate::error::Error;
+use crate::hosting::Inputs;
+use crate::hosting::option::Feature;
+use crate::lifecycle::change::{Change, NamedTransition, NewRule};
+use crate::lifecycle::noncurrent::{AgeFrom, NoncurrentRule};
+use crate::lifecycle::{Lifecycle, Rule, Transition, json};
+use crate::pricing::idle_price;
+use crate::provider::Provider;
+
+/// The first one changes nothing.
+pub fn available(inputs: Inputs<'_>) -> Vec<Feature> {
+    let mut features = vec![Feature::Stay];
+    if inputs.advice.rules_provider.is_none() {
+        return features;
+    }
+
+    features.push(Feature::LifecycleRules);
+    let automatic_tier = inputs.book.tiers.iter().position(|tier| tier.native.is_some());
+    features.extend(automatic_tier.map(Feature::IntelligentTiering));
+
+    if !age_transitions(inputs).is_empty() {
+        features.push(Feature::AgeRule);
+    }
+    features
+}
+
+/// The transitions of the common age rule. Empty: the provider has no colder class.
+pub fn age_transitions(inputs: Inputs<'_>) -> Vec<Transition> {
+    let Inputs { book, options, .. } = inputs;
+    let common = Lifecycle::common(book, &options.allowed(book));
+    let mut transitions: Vec<Transition> =
+        common.rules.into_iter().flat_map(|rule| rule.transitions).collect();
+
+    // A provider refuses two transitions to the same class.
+    transitions.dedup_by_key(|transition| transition.tier);
+    transitions
+}
+
+/// The rules of each bucket of the log under a feature.
+pub fn rules(inputs: Inputs<'_>, feature: Feature) -> Result<Vec<Lifecycle>, Error> {
+    let Inputs { book, advice, .. } = inputs;
+    let buckets = advice.change.buckets.iter();
+
+    let present =
+        || advice.change.buckets.iter().map(|bucket| advice.change.present.of_bucket(bucket));
+    let Some(provider) = advice.rules_provider else { return Ok(present().collect()) };
+
+    let transitions = match feature {
+        Feature::Stay => return Ok(present().collect()),
+        Feature::LifecycleRules => return Ok(advice.planned_rules.clone()),
+        Feature::IntelligentTiering(tier) if !provider.moves_to(&book.tiers[tier]) => {
+            return Ok(buckets.map(|bucket| with_automatic_tier(inputs, bucket, tier)).collect());
+        }
+        Feature::IntelligentTiering(tier) => vec![Transition { days: 0, tier }],
+        Feature::AgeRule => age_transitions(inputs),
+    };
+
+    let mut change = for_all_objects(inputs, &transitions, &[]);
+    let of_bucket = |bucket: &String| {
+        change.rules = vec![rule_for_bucket(book, bucket, &transitions)];
+        json::rules_after(provider, &change, bucket, book)
+    };
+    buckets.map(of_bucket).collect()
+}
+
+/// The current rules of a bucket, with the expiration that `--keep-versions` adds. They continue after a move.
+pub fn with_expiration(inputs: Inputs<'_>, bucket: &str) -> Lifecycle {
+    let change = &inputs.advice.change;
+    let provider = Provider::of(inputs.book);
+    let added = change.new_versions_days(bucket);
+
+    let mut rules = change.present.of_bucket(bucket);
+    rules.noncurrent.extend(added.map(|days| NoncurrentRule::expiring_all(provider, days)));
+    rules
+}
+
+/// Replaces the current transitions of some buckets by these. A transition to a colder class stays, because its saving
+/// grows with the age of the data, beyond what a log can show.
+pub fn for_all_objects(
+    inputs: Inputs<'_>,
+    transitions: &[Transition],
+    buckets: &[String],
+) -> Change {
+    let Inputs { log, book, advice, .. } = inputs;
+    let current = &advice.change;
+
+    let new_prices = transitions.iter().map(|transition| idle_price(&book.tiers[transition.tier]));
+    let new_price = new_prices.min();
+    let is_colder = |tier: &usize| Some(idle_price(&book.tiers[*tier])) < new_price;
+
+    let present = &current.present.rules;
+    let dropped =
+        (0..present.len()).filter(|place| !present[*place].tiers().all(|tier| is_colder(&tier)));
+    let kept_tiers = (0..book.tiers.len()).filter(is_colder);
+    let kept_tiers =
+        kept_tiers.filter(|kept| present.iter().any(|rule| rule.tiers().any(|tier| tier == *kept)));
+
+    Change {
+        rules: buckets.iter().map(|bucket| rule_for_bucket(book, bucket, transitions)).collect(),
+        dropped: dropped.collect(),
+        kept_classes: kept_tiers.map(|tier| book.tiers[tier].name.clone()).collect(),
+        moves_noncurrent: log.versions.has_versioned_bucket(),
+        ..current.clone()
+    }
+}
+
+fn rule_for_bucket(book: &Book, bucket: &str, transitions: &[Transition]) -> NewRule {
+    let named = transitions.iter().map(|transition| NamedTransition {
+        days: transition.days,
+        storage_class: book.tiers[transition.tier].name.clone(),
+    });
+    NewRule { bucket: bucket.to_owned(), transitions: named.collect(), ..NewRule::default() }
+}
+
+/// Where automatic tiering is a setting of the bucket or the account, it replaces all transitions.
+fn with_automatic_tier(inputs: Inputs<'_>, bucket: &str, tier: usize) -> Lifecycle {
+    let mut rules = with_expiration(inputs, bucket);
+    let noncurrent = rules.noncurrent.iter_mut().map(|noncurrent| &mut noncurrent.rule);
+    rules.rules.iter_mut().chain(noncurrent).for_each(|rule| rule.transitions.clear());
+
+    let rule = Rule { transitions: vec![Transition { days: 0, tier }], ..Rule::default() };
+    rules.rules.push(rule.clone());
+    rules.noncurrent.push(NoncurrentRule { rule, age_from: AgeFrom::Creation, newer_versions: 0 });
+    rules
+}

@@ -1,0 +1,96 @@
+//! Estimates what the data adds to each option if it keeps growing as in the log. The ranking uses the averages of the
+//! log, which overstate the provider's price of a growing bucket, because its data is still young.
+
+use vaultaire_proto::money::NanoUsd;
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::DAY_S;
+
+use crate::bill::stored::Replayed;
+use crate::hosting::charges::MONTH_DAYS;
+use crate::lifecycle::descent;
+use crate::objects::history::{Life, TierStep, Window};
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Growth {
+    /// The bytes that the log writes and that are not known to be deleted.
+    lasting_bytes: u128,
+    /// The change of the stored bytes in the second half of the log. The first half may lack the deletions of earlier
+    /// objects.
+    late_bytes: i128,
+}
+
+/// The ages that additional data has during the months of the ranking.
+#[derive(Clone, Copy, Debug)]
+pub struct Horizon {
+    youngest_s: f64,
+    oldest_s: f64,
+}
+
+impl Growth {
+    pub fn add(&mut self, version: &Replayed, window: Window) {
+        let life = &version.life;
+        let middle_s = window.from_s.midpoint(window.until_s);
+        let was_stored = life.from_s <= middle_s && life.until_s > middle_s;
+
+        let change = i128::from(!life.has_ended) - i128::from(was_stored);
+        self.late_bytes += change * i128::from(life.size_bytes);
+        if is_lasting(version) {
+            self.lasting_bytes += u128::from(life.size_bytes);
+        }
+    }
+
+    pub fn merge(&mut self, other: Self) {
+        self.lasting_bytes += other.lasting_bytes;
+        self.late_bytes += other.late_bytes;
+    }
+
+    pub fn bytes_per_month(&self, window: Window) -> f64 {
+        let bytes = (self.lasting_bytes as f64).min(2.0 * self.late_bytes as f64).max(0.0);
+        bytes * MONTH_DAYS / window.days() as f64
+    }
+
+    /// How many more bytes are stored on average during the months of the ranking than during the log.
+    pub fn added_bytes(&self, window: Window, months: u32) -> f64 {
+        let log_months = window.days() as f64 / MONTH_DAYS;
+        self.bytes_per_month(window) * log_months.midpoint(months.into())
+    }
+
+    /// The average of a sum of [`Horizon::weighted_price`].
+    pub fn average_price(&self, weighted: u128) -> NanoUsd {
+        NanoUsd(weighted.checked_div(self.lasting_bytes).unwrap_or(0).cast_signed())
+    }
+}
+
+impl Horizon {
+    pub fn new(window: Window, months: u32) -> Self {
+        let log_s = (window.days() * DAY_S) as f64;
+        let ranking_s = f64::from(months) * MONTH_DAYS * DAY_S as f64;
+
+        Self { youngest_s: log_s / 2.0, oldest_s: log_s + ranking_s }
+    }
+
+    /// The size of a lasting version times its average storage price at those ages. `due` has its transitions.
+    ///
+    /// Intelligent-Tiering counts at its highest price, since the rest depends on later reads.
+    pub fn weighted_price(&self, book: &Book, life: &Life, due: Vec<TierStep>) -> u128 {
+        let first_tier = life.present.unwrap_or(book.hot);
+        let mut price = book.tiers[first_tier].storage.0 as f64;
+        let mut average = price;
+
+        for step in descent(book, first_tier, due.into_iter()) {
+            let age_s = step.at_s.saturating_sub(life.created_s) as f64;
+            let later =
+                ((self.oldest_s - age_s) / (self.oldest_s - self.youngest_s)).clamp(0.0, 1.0);
+            let next_price = book.tiers[step.tier].storage.0 as f64;
+
+            // An age is reached by ever less of the data, and for an ever shorter time.
+            average -= (price - next_price) * later * later;
+            price = next_price;
+        }
+        average.round() as u128 * u128::from(life.size_bytes)
+    }
+}
+
+pub fn is_lasting(version: &Replayed) -> bool {
+    version.life.is_new && version.end_s.is_none()
+}

@@ -1,0 +1,369 @@
+//! Tests of versioned buckets, against the real costs of buckets whose whole history is known.
+
+use std::num::NonZeroUsize;
+
+use serde_json::{Value, json};
+use vaultaire_proto::prices::books;
+
+use super::{GIB, MONTH_DAYS, Simulation, TB, find, outside};
+use crate::advice::actions::{Action, ActionKind};
+use crate::hosting::option::{self, Kind};
+use crate::hosting::{Hosting, setup};
+use crate::lifecycle::file::LifecycleFile;
+use crate::logs::read_options::ReadLimits;
+use crate::options::Options;
+use crate::tests::versioned::{Inputs, Version, storage_dollars};
+
+const TB_GIB: f64 = TB as f64 / GIB as f64;
+
+/// A version for each day from long before the log on. `make` gets the time of the upload.
+fn daily(days: u32, make: impl Fn(f64) -> Version) -> Vec<Version> {
+    let uploads = (-200..=days.cast_signed()).map(|day| f64::from(day) + 0.5);
+    uploads.map(|written| Version { size_bytes: TB, written, ..make(written) }).collect()
+}
+
+/// One key is overwritten every day, and a rule expires its versions.
+fn dumps(days: u32, kept_days: f64) -> Vec<Version> {
+    daily(days, |written| Version {
+        key: "dump".to_owned(),
+        replaced: Some(written + 1.0),
+        deleted: Some(written + 1.5 + kept_days),
+        ..Version::default()
+    })
+}
+
+/// A backup program deletes each backup by its version ID once its lock has ended.
+fn locked_backups(days: u32) -> Vec<Version> {
+    daily(days, |written| Version {
+        key: format!("backups/{written}"),
+        locked_until: Some(written + 13.0),
+        deleted: Some(written + 14.0),
+        is_deleted_by_client: true,
+        ..Version::default()
+    })
+}
+
+/// One rule expires objects after 10 days, and another their noncurrent versions after 20.
+fn expiring_logs(days: u32) -> Vec<Version> {
+    daily(days, |written| Version {
+        key: format!("logs/{written}"),
+        hidden: Some(written + 10.5),
+        deleted: Some(written + 30.5),
+        ..Version::default()
+    })
+}
+
+/// A key was overwritten 200 times, long before the log.
+fn old_versions(class: &'static str, access_tier: &'static str) -> Vec<Version> {
+    let versions = (0..=200).map(|number| Version {
+        key: "old".to_owned(),
+        size_bytes: TB,
+        written: f64::from(number) - 600.0,
+        replaced: (number < 200).then(|| f64::from(number) - 599.0),
+        class,
+        access_tier,
+        ..Version::default()
+    });
+    versions.collect()
+}
+
+fn rule(actions: Value) -> Value {
+    let mut rule = json!({ "ID": "present", "Status": "Enabled", "Filter": {} });
+    rule.as_object_mut().unwrap().extend(actions.as_object().unwrap().clone());
+    rule
+}
+
+fn expiring_after(days: u32) -> Value {
+    rule(json!({ "NoncurrentVersionExpiration": { "NoncurrentDays": days } }))
+}
+
+fn options(rules: &[Value]) -> Options {
+    let text = json!({ "Rules": rules }).to_string();
+    let present_rules = LifecycleFile::parse(&text, &books::builtin()).unwrap();
+
+    Options { allow_archive: false, present_rules, ..Options::default() }
+}
+
+fn simulate(versions: &[Version], inputs: &Inputs, rules: &[Value]) -> Simulation {
+    Simulation::of_log(inputs.read(versions), options(rules))
+}
+
+fn storage(hosting: &Hosting, name: &str) -> f64 {
+    find(hosting, name).costs.storage_nanousd as f64 / 1e9
+}
+
+fn expiration(simulation: &Simulation) -> Option<&Action> {
+    simulation.advice.actions.iter().find(|action| action.what == ActionKind::NoncurrentVersions)
+}
+
+#[track_caller]
+fn assert_near(found: f64, expected: f64, context: impl std::fmt::Debug) {
+    assert!((found / expected - 1.0).abs() < 0.04, "{found}, not {expected}: {context:?}");
+}
+
+/// The inputs that owners have, for logs that are shorter and longer than the life of a version.
+fn all_inputs() -> Vec<Inputs> {
+    let mut all = Vec::new();
+
+    for days in [10, 31, 120] {
+        for (has_upload_ids, has_lifecycle_lines) in [(true, true), (false, true), (true, false)] {
+            for inventories in [vec![days], vec![0, days]] {
+                let inputs = Inputs::of_days(days);
+                all.push(Inputs { has_upload_ids, has_lifecycle_lines, inventories, ..inputs });
+            }
+        }
+        all.push(Inputs { inventories: vec![0], ..Inputs::of_days(days) });
+    }
+    all
+}
+
+#[track_caller]
+fn assert_real_storage(versions: &[Version], inputs: &Inputs, rules: &[Value]) {
+    let simulation = simulate(versions, inputs, rules);
+    let hosting = simulation.compare(&outside());
+    let expected = storage_dollars(versions, inputs.days);
+    assert_near(storage(&hosting, option::STAY), expected, inputs);
+
+    // The bill of the current objects and that of the noncurrent versions add up to the same.
+    let besides = simulation.advice.besides.iter().map(|beside| beside.total_nanousd);
+    let total =
+        simulation.advice.logged.as_ref().unwrap().today.total_nanousd + besides.sum::<i128>();
+    assert_near(total as f64 / 1e9 * MONTH_DAYS / f64::from(inputs.days), expected, inputs);
+}
+
+#[test]
+fn overwritten_versions_cost_what_they_really_do() {
+    for inputs in all_inputs() {
+        assert_real_storage(&dumps(inputs.days, 35.0), &inputs, &[expiring_after(35)]);
+    }
+}
+
+#[test]
+fn versions_that_a_client_deletes_by_id_cost_what_they_really_do() {
+    for inputs in all_inputs() {
+        assert_real_storage(&locked_backups(inputs.days), &inputs, &[]);
+    }
+    assert_real_storage(
+        &locked_backups(120),
+        &Inputs { inventories: vec![], ..Inputs::of_days(120) },
+        &[],
+    );
+}
+
+#[test]
+fn expired_objects_cost_what_they_really_do() {
+    let rules = [rule(json!({ "Expiration": { "Days": 10 } })), expiring_after(20)];
+
+    for inputs in all_inputs() {
+        assert_real_storage(&expiring_logs(inputs.days), &inputs, &rules);
+    }
+}
+
+#[test]
+fn the_transition_of_a_noncurrent_version_leaves_the_current_one_alone() {
+    let moving = rule(json!({
+        "NoncurrentVersionTransitions": [{ "NoncurrentDays": 2, "StorageClass": "GLACIER_IR" }],
+    }));
+
+    for inputs in all_inputs() {
+        let mut versions = dumps(inputs.days, 100.0);
+        versions.iter_mut().for_each(|version| version.moved = Some(version.written + 3.5));
+        assert_real_storage(&versions, &inputs, &[moving.clone(), expiring_after(100)]);
+    }
+}
+
+#[test]
+fn an_expiration_that_is_not_named_is_inferred_from_the_inventory() {
+    let inputs = Inputs { has_lifecycle_lines: false, ..Inputs::of_days(120) };
+    let versions = dumps(120, 35.0);
+    assert_real_storage(&versions, &inputs, &[]);
+
+    let warnings = simulate(&versions, &inputs, &[]).advice.warnings().concat();
+    assert!(warnings.contains("taken to be deleted after 36 days"), "{warnings}");
+
+    let named = simulate(&versions, &inputs, &[expiring_after(35)]).advice.warnings();
+    assert_eq!(named, [""; 0]);
+}
+
+#[test]
+fn a_rule_expires_only_the_versions_that_its_filter_selects() {
+    let mut filtered = expiring_after(35);
+    filtered["Filter"] = json!({ "Prefix": "dump" });
+
+    let versions = [dumps(120, 35.0), old_versions("", "")].concat();
+    let inputs =
+        Inputs { has_lifecycle_lines: false, inventories: vec![0], ..Inputs::of_days(120) };
+    assert_real_storage(&versions, &inputs, &[filtered]);
+}
+
+#[test]
+fn a_rule_spares_its_newest_versions() {
+    let sparing = rule(json!({
+        "NoncurrentVersionExpiration": { "NoncurrentDays": 1, "NewerNoncurrentVersions": 40 },
+    }));
+    let inputs =
+        Inputs { has_lifecycle_lines: false, inventories: vec![0], ..Inputs::of_days(120) };
+
+    assert_real_storage(&dumps(120, 40.0), &inputs, &[sparing]);
+}
+
+#[test]
+fn a_lock_delays_the_expiration() {
+    let mut versions = dumps(120, 29.0);
+    versions.iter_mut().for_each(|version| version.locked_until = Some(version.written + 30.0));
+
+    for inventories in [vec![0], vec![120]] {
+        let inputs = Inputs { has_lifecycle_lines: false, inventories, ..Inputs::of_days(120) };
+        assert_real_storage(&versions, &inputs, &[expiring_after(1)]);
+    }
+}
+
+#[test]
+fn short_lived_backups_gain_nothing_from_colder_classes() {
+    let hosting = simulate(&locked_backups(200), &Inputs::of_days(200), &[]).compare(&outside());
+
+    for name in [option::LIFECYCLE_RULES, option::INTELLIGENT_TIERING, option::AGE_RULE] {
+        assert!(find(&hosting, name).saving_nanousd <= 0, "{name}: {hosting:?}");
+    }
+    assert_eq!(hosting.recommended, "backblaze-b2", "{:?}", hosting.verdict);
+}
+
+#[test]
+fn versions_in_intelligent_tiering_save_nothing_by_it_again() {
+    for (access_tier, price) in [("", 0.004), ("FREQUENT", 0.023), ("DEEP_ARCHIVE", 0.00099)] {
+        let versions = old_versions("INTELLIGENT_TIERING", access_tier);
+        let simulation = simulate(&versions, &Inputs::of_days(10), &[]);
+
+        let month = simulation.advice.noncurrent_versions.all.month_nanousd as f64 / 1e9;
+        assert_near(month, 200.0 * TB_GIB * price, access_tier);
+
+        let hosting = simulation.compare(&outside());
+        assert_near(storage(&hosting, option::STAY), 200.0 * TB_GIB * price, access_tier);
+        assert_eq!(find(&hosting, option::INTELLIGENT_TIERING).saving_nanousd, 0, "{access_tier}");
+    }
+}
+
+#[test]
+fn noncurrent_versions_move_to_colder_classes_instead_of_justifying_a_move() {
+    let simulation = simulate(&old_versions("", ""), &Inputs::of_days(360), &[]);
+    let hosting = simulation.compare(&outside());
+    assert!(!find(&hosting, &hosting.recommended).leaves_provider(), "{:?}", hosting.verdict);
+
+    // Intelligent-Tiering counts idle days from the transition, and the age rule acts at once on old versions.
+    let idle_price = (31.0 * 0.023 + 60.0 * 0.0125 + 269.0 * 0.004) / 360.0;
+    for (name, price) in [(option::INTELLIGENT_TIERING, idle_price), (option::AGE_RULE, 0.004)] {
+        assert_near(storage(&hosting, name), 201.0 * TB_GIB * price, name);
+
+        let rules = &simulation.setup(&outside(), name)["rules-1.json"];
+        assert!(rules.contains("NoncurrentVersionTransitions"), "{rules}");
+    }
+}
+
+#[test]
+fn expired_versions_count_only_for_the_option_that_changes_nothing() {
+    let inputs = Inputs::of_days(360);
+    let versions = old_versions("", "");
+    let expiring = Options { versions_days: Some(30), ..options(&[]) };
+    let simulation = Simulation::of_log(inputs.read(&versions), expiring);
+
+    let plain = simulate(&versions[200..], &inputs, &[]).compare(&outside());
+    for found in &simulation.compare(&outside()).options {
+        let is_same = found.ranked_cost_nanousd == find(&plain, &found.name).ranked_cost_nanousd;
+        assert_eq!(is_same, found.name != option::STAY, "{found:?}");
+    }
+
+    // A migration therefore begins by expiring them.
+    let files = simulation.setup(&outside(), option::OWN_DISKS);
+    let (before_migration, _) = files[setup::STEPS_FILE].split_once("vaultaire migrate").unwrap();
+    assert!(before_migration.contains("file://rules-1.json"), "{files:?}");
+
+    let rules = &files["rules-1.json"];
+    assert!(
+        rules.contains("NoncurrentVersionExpiration") && !rules.contains("Transitions"),
+        "{rules}"
+    );
+}
+
+#[test]
+fn an_expiration_saves_only_the_versions_that_it_deletes() {
+    let mut versions = dumps(10, 1e4);
+    versions.retain(|version| version.written > -25.0);
+    let simulation = simulate(&versions, &Inputs::of_days(10), &[]);
+
+    // Of 34 noncurrent versions, four have been so for 30 days.
+    assert_eq!(simulation.advice.noncurrent_versions.all.versions, 34);
+    let action = expiration(&simulation).unwrap();
+    assert!(action.title.starts_with("Delete 4 noncurrent versions"), "{action:?}");
+    assert_near(action.month_nanousd as f64 / 1e9, 4.0 * TB_GIB * 0.023, action);
+
+    versions[0].locked_until = Some(100.0);
+    let locked = simulate(&versions, &Inputs::of_days(10), &[]);
+    assert!(expiration(&locked).unwrap().title.starts_with("Delete 3 noncurrent versions"));
+
+    versions.retain(|version| version.written > -15.0);
+    assert_eq!(expiration(&simulate(&versions, &Inputs::of_days(10), &[])), None);
+}
+
+#[test]
+fn a_version_pays_each_minimum_storage_duration_once() {
+    let hosting = simulate(&dumps(200, 35.0), &Inputs::of_days(200), &[expiring_after(35)])
+        .compare(&outside());
+
+    // Versions leave STANDARD_IA after 5 of its 30 days.
+    let loss = (25.0 * 0.0125 - 5.0 * (0.023 - 0.0125)) * TB_GIB;
+    assert_near(-find(&hosting, option::AGE_RULE).saving_nanousd as f64 / 1e9, loss, "age rule");
+}
+
+#[test]
+fn wasabi_bills_each_version_for_ninety_days_however_long_the_log() {
+    let expected = 90.0 * TB as f64 / (1_u64 << 40) as f64 * 7.99 * MONTH_DAYS / 30.0;
+
+    for inputs in all_inputs() {
+        let by_rule = simulate(&dumps(inputs.days, 35.0), &inputs, &[expiring_after(35)]);
+        assert_near(storage(&by_rule.compare(&outside()), "wasabi"), expected, &inputs);
+
+        // Without an inventory from the start, the age of the first deleted backups is unknown.
+        let by_client = simulate(&locked_backups(inputs.days), &inputs, &[]);
+        let found = storage(&by_client.compare(&outside()), "wasabi");
+        assert!((0.99..1.12).contains(&(found / expected)), "{found}: {inputs:?}");
+    }
+}
+
+#[test]
+fn versions_that_expire_early_reach_no_colder_class_and_no_cloud() {
+    let hosting = simulate(&dumps(200, 14.0), &Inputs::of_days(200), &[expiring_after(14)])
+        .compare(&outside());
+    assert!(find(&hosting, option::INTELLIGENT_TIERING).saving_nanousd <= 0, "{hosting:?}");
+
+    // Two copies of the dump, of its versions, and of what backups retain for seven days.
+    let kind = &find(&hosting, option::OWN_DISKS_AND_CLOUD).kind;
+    let Kind::OwnDisksAndCloud { peak_bytes, .. } = kind else { panic!("{kind:?}") };
+    assert!((2 * 22 * TB..2 * 25 * TB).contains(peak_bytes), "{peak_bytes}");
+}
+
+#[test]
+fn the_exit_fee_includes_the_retrieval_of_noncurrent_versions() {
+    let exit_fee = |class| {
+        let simulation = simulate(&old_versions(class, ""), &Inputs::of_days(360), &[]);
+        find(&simulation.compare(&outside()), "backblaze-b2").costs.exit_fee_nanousd as f64 / 1e9
+    };
+
+    assert_near(exit_fee("GLACIER_IR") - exit_fee("STANDARD"), 201.0 * TB_GIB * 0.03, "retrieval");
+}
+
+#[test]
+fn the_result_depends_neither_on_memory_nor_on_threads() {
+    let versions =
+        [dumps(60, 35.0), locked_backups(60), expiring_logs(60), old_versions("", "")].concat();
+    let result = |in_memory_max: usize, threads: usize, spills_unlogged: bool| {
+        let limits = ReadLimits { in_memory_max, spills_unlogged, ..ReadLimits::default() };
+        let inputs = Inputs { limits, inventories: vec![0, 60], ..Inputs::of_days(60) };
+        let threads = NonZeroUsize::new(threads).unwrap();
+
+        let simulation =
+            Simulation::of_log(inputs.read(&versions), Options { threads, ..options(&[]) });
+        json!([simulation.compare(&outside()), simulation.advice.besides])
+    };
+
+    assert_eq!(result(1 << 20, 1, false), result(7, 3, true));
+}

@@ -1,0 +1,328 @@
+//! Orders the versions and delete markers of one key. An inventory has those that exist at one time, and a log those
+//! that are written during another, so most of the work is to recognize a version that both have.
+
+use std::collections::{BTreeSet, HashMap};
+
+use vaultaire_proto::prices::calendar::DAY_S;
+
+use crate::logs::access::{Access, LoggedOperation};
+use crate::logs::versions::LAG_S;
+use crate::logs::versions::evidence::{RowKind, VersionId};
+use crate::logs::versions::history::{KnownVersion, ListedVersion};
+
+/// How far the time of an upload in a log may be from the one in an inventory.
+const SAME_UPLOAD_S: u64 = 300;
+
+/// A multipart upload is dated when it begins, and logged when it completes.
+const MULTIPART_UPLOAD_S: u64 = DAY_S;
+
+/// How many uploads around the time of a listed version are compared with it.
+const NEIGHBOURS_MAX: usize = 16;
+
+/// A version or a delete marker.
+#[derive(Clone, Debug, Default)]
+pub struct Link {
+    pub version: KnownVersion,
+    pub id: Option<VersionId>,
+    pub is_marker: bool,
+    /// The index of the PUT or DELETE that created it.
+    pub access: Option<usize>,
+    /// How the latest inventory with it lists it.
+    pub listed_as: Option<RowKind>,
+    /// Whether any inventory lists it as the current version.
+    pub was_listed_current: bool,
+    /// When an inventory says that it became noncurrent.
+    pub stated_noncurrent_s: Option<u64>,
+    /// The line that permanently deletes it.
+    pub deleted_line: u32,
+}
+
+/// The first and the last second of the log.
+#[derive(Clone, Copy, Debug)]
+pub struct LogTimes {
+    pub first_s: u64,
+    pub last_s: u64,
+}
+
+/// Oldest first. `created` has the ID that each line of the log created.
+pub fn links(
+    accesses: &[Access],
+    created: &HashMap<u32, VersionId>,
+    listed: Vec<Link>,
+    times: LogTimes,
+) -> Vec<Link> {
+    let mut links = logged_links(accesses, created);
+    let unmatched = merge_listed(&mut links, listed, times);
+
+    // Of versions with the same time, the listed noncurrent ones are the older.
+    links.splice(0..0, unmatched);
+    links.sort_by_key(|link| link.version.written_s);
+
+    drop_removed_markers(&mut links);
+    add_unseen_version(&mut links, accesses, times);
+    set_replaced_times(&mut links);
+    links
+}
+
+fn logged_links(accesses: &[Access], created: &HashMap<u32, VersionId>) -> Vec<Link> {
+    let writes = accesses.iter().enumerate();
+    let writes = writes.filter(|(_, access)| access.operation != LoggedOperation::Get);
+
+    let links = writes.map(|(index, access)| Link {
+        version: KnownVersion {
+            size_bytes: access.size_bytes(),
+            written_s: access.at_s(),
+            has_accesses: true,
+            ..KnownVersion::default()
+        },
+        id: created.get(&access.line).copied(),
+        is_marker: access.operation == LoggedOperation::Delete,
+        access: Some(index),
+        ..Link::default()
+    });
+    links.collect()
+}
+
+/// Adds to the logged links what the inventories say of them. Returns the listed links that the log lacks.
+fn merge_listed(logged: &mut [Link], mut listed: Vec<Link>, times: LogTimes) -> Vec<Link> {
+    let by_id = logged
+        .iter()
+        .enumerate()
+        .filter_map(|(index, link)| Some(((link.id?, link.is_marker), index)));
+    let by_id: HashMap<(VersionId, bool), usize> = by_id.collect();
+    let open = logged.iter().enumerate().map(|(index, link)| (link.version.written_s, index));
+    let mut open: BTreeSet<(u64, usize)> = open.collect();
+
+    // A snapshot at Azure has the time of its blob, and must not take the blob's upload.
+    listed.sort_by_key(|link| link.listed_as == Some(RowKind::Noncurrent));
+
+    // The surest matches come first.
+    for tolerance_s in [None, Some(SAME_UPLOAD_S), Some(MULTIPART_UPLOAD_S)] {
+        listed.retain(|link| {
+            let index = match tolerance_s {
+                None => link.id.and_then(|id| by_id.get(&(id, link.is_marker)).copied()),
+                Some(tolerance_s) => nearest(link, logged, &open, tolerance_s, times),
+            };
+            let index =
+                index.filter(|index| open.remove(&(logged[*index].version.written_s, *index)));
+
+            index.inspect(|index| logged[*index].take_listing(link)).is_none()
+        });
+    }
+
+    listed.sort_by_key(|link| link.listed_as);
+    listed
+}
+
+/// The unmatched upload or deletion that most likely created a listed link.
+fn nearest(
+    link: &Link,
+    logged: &[Link],
+    open: &BTreeSet<(u64, usize)>,
+    tolerance_s: u64,
+    times: LogTimes,
+) -> Option<usize> {
+    let KnownVersion { written_s, size_bytes, is_undated, .. } = link.version;
+    let may_be_same = |index: &usize| {
+        let other = &logged[*index];
+        other.is_marker == link.is_marker && (other.id.is_none() || link.id.is_none())
+    };
+
+    if is_undated {
+        let last = open.last().map(|(_, index)| *index).filter(may_be_same);
+        return last.filter(|_| link.listed_as == Some(RowKind::Current));
+    }
+
+    let is_multipart = tolerance_s > SAME_UPLOAD_S;
+    if is_multipart && written_s < times.first_s {
+        return None;
+    }
+
+    let from_s = written_s.saturating_sub(SAME_UPLOAD_S);
+    let before = open.range((from_s, 0)..(written_s, 0)).rev().take(NEIGHBOURS_MAX);
+    let after = open.range((written_s, 0)..(written_s + tolerance_s + 1, 0)).take(NEIGHBOURS_MAX);
+    let candidates = before.chain(after).map(|(_, index)| *index).filter(may_be_same);
+
+    // Logs may count the signatures of a chunked upload as its bytes.
+    let has_other_size = |index: &usize| {
+        let other = logged[*index].version.size_bytes;
+        !link.is_marker && other.is_some() && other != size_bytes
+    };
+    candidates.filter(|index| !is_multipart || !has_other_size(index)).min_by_key(|index| {
+        (has_other_size(index), logged[*index].version.written_s.abs_diff(written_s))
+    })
+}
+
+/// If a version is listed as current long after a delete marker, a client has removed the marker.
+fn drop_removed_markers(links: &mut Vec<Link>) {
+    let mut current_at_s = None;
+
+    links.retain(|link| {
+        if link.is_marker {
+            return current_at_s.is_none_or(|at_s| at_s < link.version.written_s + LAG_S);
+        }
+
+        let listed = link.version.listed.filter(|_| link.listed_as == Some(RowKind::Current));
+        current_at_s = listed.map(|listed| listed.at_s);
+        true
+    });
+}
+
+/// A log that begins by reading or deleting a key shows a version that no inventory may list.
+fn add_unseen_version(links: &mut Vec<Link>, accesses: &[Access], times: LogTimes) {
+    let Some(first) = accesses.first() else { return };
+    let shows_version = match first.operation {
+        LoggedOperation::Get => true,
+        LoggedOperation::Delete => first.size_bytes().is_some(),
+        LoggedOperation::Put | LoggedOperation::Listed => false,
+    };
+
+    let is_listed = |link: &Link| {
+        !link.is_marker && link.access.is_none() && link.version.written_s <= first.at_s()
+    };
+    if !shows_version || links.iter().any(is_listed) {
+        return;
+    }
+
+    let version = KnownVersion {
+        size_bytes: first.size_bytes(),
+        written_s: times.first_s,
+        is_undated: true,
+        has_accesses: true,
+        ..KnownVersion::default()
+    };
+    let place = links.partition_point(|link| link.version.written_s < times.first_s);
+    links.insert(place, Link { version, ..Link::default() });
+}
+
+fn set_replaced_times(links: &mut [Link]) {
+    let mut next_s = None;
+
+    for link in links.iter_mut().rev() {
+        let version = &mut link.version;
+        let noncurrent_at_s = version
+            .listed
+            .filter(|_| link.listed_as == Some(RowKind::Noncurrent))
+            .map(|listed| listed.at_s);
+
+        let known_s = link.stated_noncurrent_s.into_iter().chain(next_s).min();
+        version.replaced_s = match (known_s, noncurrent_at_s) {
+            (known_s, None) => known_s,
+            (Some(known_s), Some(at_s)) if known_s <= at_s + LAG_S && !version.is_undated => {
+                Some(known_s)
+            }
+            // The inputs lack its successor. A logged version was current for some time at least.
+            (known_s, Some(at_s)) if version.has_accesses => {
+                Some(known_s.map_or(at_s, |known_s| known_s.min(at_s)))
+            }
+            (_, Some(_)) => Some(version.written_s),
+        }
+        .map(|at_s| at_s.max(version.written_s));
+
+        next_s = Some(version.written_s);
+    }
+}
+
+impl Link {
+    /// `size_bytes` is that of a line which may refer to this link.
+    pub fn may_have_size(&self, size_bytes: Option<u64>) -> bool {
+        self.version.size_bytes.zip(size_bytes).is_none_or(|(own, other)| own == other)
+    }
+
+    pub fn listed(kind: RowKind, version: KnownVersion, listed: ListedVersion) -> Self {
+        Self {
+            version: KnownVersion { listed: Some(listed), ..version },
+            is_marker: kind == RowKind::DeleteMarker,
+            listed_as: Some(kind),
+            was_listed_current: kind == RowKind::Current,
+            ..Self::default()
+        }
+    }
+
+    /// Takes over what a later inventory says of the same version.
+    pub fn take_listing(&mut self, listed: &Self) {
+        self.id = self.id.or(listed.id);
+        self.was_listed_current |= listed.was_listed_current;
+
+        let at_s = |link: &Self| link.version.listed.map(|listed| listed.at_s);
+        if at_s(listed) > at_s(self) {
+            self.version.size_bytes = listed.version.size_bytes.or(self.version.size_bytes);
+            self.version.listed = listed.version.listed;
+            self.listed_as = listed.listed_as;
+            self.stated_noncurrent_s = listed.stated_noncurrent_s;
+        }
+    }
+}
+
+/// Makes the accesses of a key agree with its links. Returns how many versions it has added.
+///
+/// Logs omit expirations, some omit the keys of a batch deletion, and none has the uploads before its beginning.
+pub fn complete_accesses(
+    object: u32,
+    links: &mut [Link],
+    accesses: &mut Vec<Access>,
+    times: LogTimes,
+) -> u64 {
+    let mut is_kept: Vec<bool> =
+        accesses.iter().map(|access| access.operation != LoggedOperation::Delete).collect();
+    let mut added = Vec::new();
+    let mut added_versions = 0;
+
+    for index in 0..links.len() {
+        let next_logged_s = links.get(index + 1).and_then(|next| {
+            let begins = next.access.is_some() || next.is_missing_from_accesses(times);
+            begins.then_some(next.version.written_s)
+        });
+        let link = &mut links[index];
+
+        if let Some(place) = link.access {
+            is_kept[place] = true;
+            let size_bytes = accesses[place]
+                .size_bytes()
+                .or(link.version.size_bytes.filter(|_| !link.is_marker));
+            accesses[place] = accesses[place].with_bytes(size_bytes, accesses[place].sent_bytes());
+        } else if link.is_missing_from_accesses(times) {
+            let listed = Access::new(link.version.written_s, object, LoggedOperation::Listed, 0);
+            added.push(listed.with_bytes(link.version.size_bytes, None));
+            added_versions += 1;
+            link.version.has_accesses = true;
+        }
+
+        let end = link.end_as_current().filter(|(at_s, _)| *at_s <= times.last_s);
+        if let Some((at_s, line)) = end
+            && link.version.has_accesses
+            && next_logged_s != Some(at_s)
+        {
+            let deletion = Access::new(at_s, object, LoggedOperation::Delete, line);
+            added.push(deletion.with_bytes(link.version.size_bytes, None));
+        }
+    }
+
+    let mut is_kept = is_kept.into_iter();
+    accesses.retain(|_| is_kept.next() == Some(true));
+    accesses.extend(added);
+    accesses.sort_by_key(|access| (access.at_s(), access.line));
+    added_versions
+}
+
+impl Link {
+    /// Whether only an inventory shows a version that was current during the log.
+    fn is_missing_from_accesses(&self, times: LogTimes) -> bool {
+        let version = &self.version;
+        let from_s = version.written_s.max(times.first_s);
+
+        !self.is_marker
+            && !version.has_accesses
+            && !version.is_undated
+            && version.written_s <= times.last_s
+            && self.end_as_current().is_none_or(|(at_s, _)| at_s > from_s)
+    }
+
+    /// When a version was replaced or deleted, and the line by which that is ordered within its second.
+    fn end_as_current(&self) -> Option<(u64, u32)> {
+        let replaced = self.version.replaced_s.map(|at_s| (at_s, u32::MAX));
+        let deleted = self.version.deleted_s.map(|at_s| (at_s, self.deleted_line));
+
+        replaced.into_iter().chain(deleted).min().filter(|_| !self.is_marker)
+    }
+}
