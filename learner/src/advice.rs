@@ -133,6 +133,9 @@ pub struct Logged {
     pub rules_saving_nanousd: i128,
     /// The last days of the log have far more reads than the earlier ones.
     pub ends_in_burst: bool,
+    /// The bytes that the log writes and nothing deletes, but that the inventory lacks. None: hardly any.
+    #[serde(skip)]
+    pub unlisted_bytes: Option<u128>,
 }
 
 /// The monthly cost of the objects: averaged over the log, or as an inventory lists them.
@@ -175,6 +178,7 @@ impl Advice {
             today,
             rules_saving_nanousd,
             ends_in_burst: found.ends_in_burst(window),
+            unlisted_bytes: found.unlisted_bytes(),
         });
         let mut besides = Besides::new(&survey, &found.sent_bytes);
         besides.add_noncurrent_versions(noncurrent.all, noncurrent_ledger);
@@ -365,6 +369,14 @@ impl Advice {
                  look better than they are"
                     .to_owned(),
             );
+        }
+        if let Some(bytes) = self.logged.as_ref().and_then(|logged| logged.unlisted_bytes) {
+            warnings.push(format!(
+                "the inventory lacks {} that the log writes and does not delete; they are priced as \
+                 stored, which overstates costs and savings if they are gone: name the rules that expire \
+                 them with --lifecycle, or use a log that has every deletion",
+                size(bytes.cast_signed())
+            ));
         }
         if let Some((bucket, kept_days)) = &self.unexplained_expiration {
             warnings.push(format!(

@@ -37,6 +37,9 @@ const BURST_DAYS: u64 = 60;
 const BURST_TIMES: u128 = 2;
 const BURST_PART: u128 = 5;
 
+/// A smaller part of all bytes may be missing from an inventory without a warning.
+const UNLISTED_PART: u128 = 50;
+
 pub struct Survey<'a> {
     pub log: &'a Log,
     pub book: &'a Book,
@@ -57,6 +60,8 @@ pub struct Found<'a> {
     pub folders: Vec<FolderCosts>,
     /// The bytes that reads sent, by day since 1970.
     pub sent_bytes: BTreeMap<u64, u128>,
+    /// The bytes of [`Log::unlisted`] that no rule expires.
+    unlisted_bytes: u128,
 }
 
 /// An object version, with its tiers under the current rules.
@@ -86,6 +91,12 @@ struct KeySource {
 }
 
 impl Found<'_> {
+    /// The bytes that are priced as stored although the inventory lacks them, unless they are negligible.
+    pub fn unlisted_bytes(&self) -> Option<u128> {
+        let all: u128 = self.folders.iter().map(|folder| u128::from(folder.bytes)).sum();
+        (self.unlisted_bytes * UNLISTED_PART > all).then_some(self.unlisted_bytes)
+    }
+
     pub fn ends_in_burst(&self, window: Window) -> bool {
         let days_before = window.days().saturating_sub(BURST_DAYS);
         let sent =
@@ -143,6 +154,7 @@ impl<'a> Survey<'a> {
                 today: self.ledger(),
                 folders: vec![FolderCosts::default(); count],
                 sent_bytes: BTreeMap::new(),
+                unlisted_bytes: 0,
             };
             (vec![FolderUsage::default(); count], found)
         };
@@ -154,6 +166,7 @@ impl<'a> Survey<'a> {
         for (their_usages, theirs) in shares {
             usages.iter_mut().zip(their_usages).for_each(|(own, theirs)| own.merge(theirs));
             found.today.merge(theirs.today);
+            found.unlisted_bytes += theirs.unlisted_bytes;
             found.folders.iter_mut().zip(&theirs.folders).for_each(|(own, theirs)| own.add(theirs));
             theirs
                 .sent_bytes
@@ -201,6 +214,16 @@ impl<'a> Survey<'a> {
         });
         for read in &life.reads {
             *found.sent_bytes.entry(read.at_s / DAY_S).or_default() += u128::from(read.bytes);
+        }
+
+        let expires_days = || {
+            self.present.rules[version.bucket as usize].expires_days(version.key, life.size_bytes)
+        };
+        if !life.has_ended
+            && self.log.unlisted.binary_search(&life.object).is_ok()
+            && expires_days().is_none()
+        {
+            found.unlisted_bytes += u128::from(life.size_bytes);
         }
     }
 

@@ -21,9 +21,10 @@ use crate::logs::read_options::{LogDialect, ReadLimits};
 use crate::logs::read_stats::ReadStats;
 use crate::logs::requests::{OtherRequests, ParsedRequest, RequestSorter};
 use crate::logs::unlogged::{self, Unlogged, UnloggedObject};
-use crate::logs::versions::collector::{ResolvedKey, RowPlace, VersionCollector};
+use crate::logs::versions::collector::{RowPlace, VersionCollector};
 use crate::logs::versions::evidence::RowKind;
 use crate::logs::versions::history::KeyVersions;
+use crate::logs::versions::resolver::ResolvedKey;
 use crate::logs::{Log, SIZE_MAX, Source, TIME_MAX_S};
 use crate::logs::{ranges, sizes, stored};
 use crate::spill::sorter::{Sorted, Sorter};
@@ -302,6 +303,8 @@ impl LogBuilder {
             stored::InventoryObjects::new(listed, &names, (first_s, last_s), &mut stats.inventory);
         classes.set_all(stored.classes());
         classes.sort_steps();
+        let listed_s = classes.listed_s.unwrap_or(classes.written_last_s);
+        let mut unlisted = Vec::new();
         let mut sorted = Lookahead::new(accesses.finish()?)?;
         let mut builder = AccessesBuilder::new(bounds.in_memory_max);
         let (mut accesses, mut vanished, mut copies) =
@@ -332,6 +335,10 @@ impl LogBuilder {
             }
             builder.add_object(&accesses)?;
 
+            if self.listed_buckets.contains(&bucket) && stored.lacks(object, &accesses, listed_s) {
+                unlisted.push(object);
+            }
+
             if !resolved.versions.is_empty() {
                 let key = key.to_owned();
                 versions.keep(
@@ -360,6 +367,7 @@ impl LogBuilder {
             arrivals: BTreeMap::new(),
             requests,
             vanished,
+            unlisted,
             first_s,
             last_s,
             stats,

@@ -5,6 +5,7 @@ use crate::logs::Names;
 use crate::logs::access::{Access, LoggedOperation};
 use crate::logs::classes::ClassNumber;
 use crate::logs::inventory_stats::InventoryStats;
+use crate::logs::versions::LAG_S;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListedObject {
@@ -59,6 +60,15 @@ impl InventoryObjects {
         let Some(ListedObject { size_bytes, written_s, .. }) = self.listed(object) else { return };
         self.added +=
             u64::from(add_listed(object, (size_bytes, written_s), self.first_s, accesses));
+    }
+
+    /// Whether an inventory from `listed_s` should have an object with these accesses, and does not.
+    pub fn lacks(&self, object: u32, accesses: &[Access], listed_s: u64) -> bool {
+        let last_change = accesses.iter().rfind(|access| access.operation != LoggedOperation::Get);
+        let upload = last_change.filter(|access| access.operation == LoggedOperation::Put);
+
+        upload.is_some_and(|upload| upload.at_s() + LAG_S < listed_s)
+            && self.listed(object).is_none()
     }
 
     /// The storage class of each object.

@@ -5,8 +5,10 @@
 //! evidence   a line of a log or a row of an inventory that tells something about one version
 //! buckets    what the inputs show of a whole bucket, such as whether it is versioned
 //! collector  the evidence of all inputs, sorted by key
-//! chain      the evidence and accesses of one key -> its versions
+//! resolver   that evidence -> the versions of one key after the other, by the next three steps
+//! chain      the uploads, delete markers and listed versions of a key -> their order, as `link`s
 //! deletions  which version a deletion or a transition refers to
+//! completion those versions -> the accesses that the log lacks
 //! history    the versions of a key, and their form in a temporary file
 //! ```
 
@@ -14,8 +16,11 @@ pub mod evidence;
 pub mod buckets;
 pub mod history;
 pub mod collector;
+pub mod resolver;
+mod link;
 mod chain;
 mod deletions;
+mod completion;
 
 #[cfg(test)]
 mod tests;

@@ -166,3 +166,20 @@ proptest! {
         prop_assert!(guarded.total_nanousd <= most, "{} of {most}", guarded.total_nanousd);
     }
 }
+
+#[test]
+fn objects_that_the_inventory_lacks_cause_a_warning() {
+    let uploads =
+        (0..10).map(|day| format!("{},media,{day},PUT,1000000,\n", BEGAN_S + day * DAY_S));
+    let log: String = uploads.collect();
+    let warnings = |first_day: u64| {
+        let row = |day: u64| format!("media,{day},1000000,{}\n", BEGAN_S + day * DAY_S);
+        let rows: String = (first_day..10).map(row).collect();
+        let inventory = format!("Bucket,Key,Size,LastModifiedDate\n{rows}");
+
+        advice(&read_with_inventory(&log, &inventory)).warnings().concat()
+    };
+
+    assert!(warnings(4).contains("the inventory lacks 3.8 MiB"), "{}", warnings(4));
+    assert_eq!(warnings(0), "");
+}

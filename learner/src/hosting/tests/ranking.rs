@@ -243,7 +243,7 @@ fn colder_classes_do_not_keep_short_lived_data_at_the_provider() {
     assert_eq!(hosting.recommended, "backblaze-b2", "{:?}", hosting.verdict);
 }
 
-/// 100 GiB are written every day and never read, and a rule archives them after some days.
+/// 100 GiB are written every day and read once, five days later. A rule archives them after some days.
 fn archived_after(days: u32, log_days: u64) -> Simulation {
     let rule = serde_json::json!({ "ID": "archive", "Status": "Enabled", "Transitions": [
         { "Days": 45, "StorageClass": "STANDARD_IA" },
@@ -252,8 +252,12 @@ fn archived_after(days: u32, log_days: u64) -> Simulation {
     let rules = serde_json::json!({ "Rules": [rule] }).to_string();
     let present_rules = LifecycleFile::parse(&rules, &books::builtin()).unwrap();
 
-    let lines: String =
-        (0..log_days).map(|day| line(day, &day.to_string(), "PUT", 100 * GIB)).collect();
+    let of_day = |day: u64| {
+        let read = day.checked_sub(5).map(|key| line(day, &key.to_string(), "GET", 100 * GIB));
+        line(day, &day.to_string(), "PUT", 100 * GIB) + &read.unwrap_or_default()
+    };
+    let lines: String = (0..log_days).map(of_day).collect();
+
     Simulation::with_options(
         &lines,
         Options { allow_archive: false, present_rules, ..Options::default() },
@@ -288,9 +292,9 @@ fn new_rules_keep_a_transition_to_a_colder_class() {
 
 #[test]
 fn a_move_must_also_pay_if_the_data_keeps_growing() {
-    let hosting = archived_after(300, 200).compare(&outside());
+    let hosting = archived_after(90, 200).compare(&outside());
 
-    // The data is young on average, so the other provider ranks first.
+    // Egress is free at the other provider, and the data is young on average.
     assert_eq!(hosting.ranked()[0].name, "backblaze-b2", "{hosting:?}");
     assert!(!find(&hosting, &hosting.recommended).leaves_provider(), "{:?}", hosting.verdict);
     assert!(hosting.verdict.concat().contains("keeps growing by 3"), "{:?}", hosting.verdict);

@@ -8,7 +8,8 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use crate::logs::access::{Access, LoggedOperation};
 use crate::logs::versions::LAG_S;
 use crate::logs::versions::evidence::{RowKind, VersionId};
-use crate::logs::versions::history::{KnownVersion, ListedVersion};
+use crate::logs::versions::history::KnownVersion;
+use crate::logs::versions::link::{Link, LogTimes};
 
 /// How far the time of an upload in a log may be from the one in an inventory.
 const SAME_UPLOAD_S: u64 = 300;
@@ -18,31 +19,6 @@ const MULTIPART_UPLOAD_S: u64 = DAY_S;
 
 /// How many uploads around the time of a listed version are compared with it.
 const NEIGHBOURS_MAX: usize = 16;
-
-/// A version or a delete marker.
-#[derive(Clone, Debug, Default)]
-pub struct Link {
-    pub version: KnownVersion,
-    pub id: Option<VersionId>,
-    pub is_marker: bool,
-    /// The index of the PUT or DELETE that created it.
-    pub access: Option<usize>,
-    /// How the latest inventory with it lists it.
-    pub listed_as: Option<RowKind>,
-    /// Whether any inventory lists it as the current version.
-    pub was_listed_current: bool,
-    /// When an inventory says that it became noncurrent.
-    pub stated_noncurrent_s: Option<u64>,
-    /// The line that permanently deletes it.
-    pub deleted_line: u32,
-}
-
-/// The first and the last second of the log.
-#[derive(Clone, Copy, Debug)]
-pub struct LogTimes {
-    pub first_s: u64,
-    pub last_s: u64,
-}
 
 /// Oldest first. `created` has the ID that each line of the log created.
 pub fn links(
@@ -220,109 +196,5 @@ fn set_replaced_times(links: &mut [Link]) {
         .map(|at_s| at_s.max(version.written_s));
 
         next_s = Some(version.written_s);
-    }
-}
-
-impl Link {
-    /// `size_bytes` is that of a line which may refer to this link.
-    pub fn may_have_size(&self, size_bytes: Option<u64>) -> bool {
-        self.version.size_bytes.zip(size_bytes).is_none_or(|(own, other)| own == other)
-    }
-
-    pub fn listed(kind: RowKind, version: KnownVersion, listed: ListedVersion) -> Self {
-        Self {
-            version: KnownVersion { listed: Some(listed), ..version },
-            is_marker: kind == RowKind::DeleteMarker,
-            listed_as: Some(kind),
-            was_listed_current: kind == RowKind::Current,
-            ..Self::default()
-        }
-    }
-
-    /// Takes over what a later inventory says of the same version.
-    pub fn take_listing(&mut self, listed: &Self) {
-        self.id = self.id.or(listed.id);
-        self.was_listed_current |= listed.was_listed_current;
-
-        let at_s = |link: &Self| link.version.listed.map(|listed| listed.at_s);
-        if at_s(listed) > at_s(self) {
-            self.version.size_bytes = listed.version.size_bytes.or(self.version.size_bytes);
-            self.version.listed = listed.version.listed;
-            self.listed_as = listed.listed_as;
-            self.stated_noncurrent_s = listed.stated_noncurrent_s;
-        }
-    }
-}
-
-/// Makes the accesses of a key agree with its links. Returns how many versions it has added.
-///
-/// Logs omit expirations, some omit the keys of a batch deletion, and none has the uploads before its beginning.
-pub fn complete_accesses(
-    object: u32,
-    links: &mut [Link],
-    accesses: &mut Vec<Access>,
-    times: LogTimes,
-) -> u64 {
-    let mut is_kept: Vec<bool> =
-        accesses.iter().map(|access| access.operation != LoggedOperation::Delete).collect();
-    let mut added = Vec::new();
-    let mut added_versions = 0;
-
-    for index in 0..links.len() {
-        let next_logged_s = links.get(index + 1).and_then(|next| {
-            let begins = next.access.is_some() || next.is_missing_from_accesses(times);
-            begins.then_some(next.version.written_s)
-        });
-        let link = &mut links[index];
-
-        if let Some(place) = link.access {
-            is_kept[place] = true;
-            let size_bytes = accesses[place]
-                .size_bytes()
-                .or(link.version.size_bytes.filter(|_| !link.is_marker));
-            accesses[place] = accesses[place].with_bytes(size_bytes, accesses[place].sent_bytes());
-        } else if link.is_missing_from_accesses(times) {
-            let listed = Access::new(link.version.written_s, object, LoggedOperation::Listed, 0);
-            added.push(listed.with_bytes(link.version.size_bytes, None));
-            added_versions += 1;
-            link.version.has_accesses = true;
-        }
-
-        let end = link.end_as_current().filter(|(at_s, _)| *at_s <= times.last_s);
-        if let Some((at_s, line)) = end
-            && link.version.has_accesses
-            && next_logged_s != Some(at_s)
-        {
-            let deletion = Access::new(at_s, object, LoggedOperation::Delete, line);
-            added.push(deletion.with_bytes(link.version.size_bytes, None));
-        }
-    }
-
-    let mut is_kept = is_kept.into_iter();
-    accesses.retain(|_| is_kept.next() == Some(true));
-    accesses.extend(added);
-    accesses.sort_by_key(|access| (access.at_s(), access.line));
-    added_versions
-}
-
-impl Link {
-    /// Whether only an inventory shows a version that was current during the log.
-    fn is_missing_from_accesses(&self, times: LogTimes) -> bool {
-        let version = &self.version;
-        let from_s = version.written_s.max(times.first_s);
-
-        !self.is_marker
-            && !version.has_accesses
-            && !version.is_undated
-            && version.written_s <= times.last_s
-            && self.end_as_current().is_none_or(|(at_s, _)| at_s > from_s)
-    }
-
-    /// When a version was replaced or deleted, and the line by which that is ordered within its second.
-    fn end_as_current(&self) -> Option<(u64, u32)> {
-        let replaced = self.version.replaced_s.map(|at_s| (at_s, u32::MAX));
-        let deleted = self.version.deleted_s.map(|at_s| (at_s, self.deleted_line));
-
-        replaced.into_iter().chain(deleted).min().filter(|_| !self.is_marker)
     }
 }

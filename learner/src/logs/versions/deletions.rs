@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use crate::logs::access::{Access, LoggedOperation};
 use crate::logs::classes::ClassNumber;
-use crate::logs::versions::chain::{Link, LogTimes};
 use crate::logs::versions::evidence::{VersionAction, VersionId};
 use crate::logs::versions::history::KnownVersion;
+use crate::logs::versions::link::{Link, LogTimes};
 
 /// A line of the log that names a version.
 #[derive(Clone, Copy, Debug)]
