@@ -13,9 +13,14 @@ pub const REJOIN: &str = "remove it with `vaultaire cluster remove NODE --keep-d
 /// Where it is not known whether the cluster has other voters.
 pub const RESTORE_OR_REJOIN: &str = "do not delete anything. If other nodes still serve, run \
     `vaultaire cluster remove NODE --keep-disks --wait` on one of them, and join this node again \
-    with a new directory for `data_dir`. If one is intact but has no quorum, run `vaultaire \
-    cluster recover` there. Otherwise run `vaultaire cluster restore` with this \
-    node's --config or --data-dir";
+    with a new directory for `data_dir`. If one is intact but has no quorum, preview \
+    `vaultaire cluster recover` there, which says how to check whether the backups are newer. \
+    Otherwise run `vaultaire cluster restore` with this node's --config or --data-dir";
+
+/// For an operator who is about to restore. Neither procedure always has the newer metadata.
+pub const COMPARE_WITH_RECOVERY: &str = "If a node is intact but has no quorum, first preview \
+    `vaultaire cluster recover` there, which says how to compare the two: that node usually has \
+    newer metadata than the backups, but not if it was down or behind";
 
 /// For a node that has changes which the others lack, after machines were rolled back to an earlier moment.
 /// It may be the only one with the newest acknowledged writes, so nobody but an operator can decide.
@@ -44,9 +49,16 @@ mod tests {
 
     #[test]
     fn no_advice_costs_data() {
-        for advice in
-            [RESTORE, REJOIN, RESTORE_OR_REJOIN, AHEAD, JOIN_ANEW, JOIN_AFTER_SUCCESSION, CLONED]
-        {
+        for advice in [
+            RESTORE,
+            REJOIN,
+            RESTORE_OR_REJOIN,
+            COMPARE_WITH_RECOVERY,
+            AHEAD,
+            JOIN_ANEW,
+            JOIN_AFTER_SUCCESSION,
+            CLONED,
+        ] {
             for deadly in ["empty", "remove this node's data directory", "delete the"] {
                 assert!(!advice.contains(deadly), "{advice}");
             }

@@ -50,6 +50,7 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
         "generation": plan.generation,
         "given_up": abandoned,
         "last_change_ms": plan.changed.0,
+        "newer_backup_ms": plan.newer_backup.as_ref().map(|backup| backup.changed.0),
     });
     output.print(&value, || next_steps(plan, &node))
 }
@@ -68,22 +69,44 @@ fn ensure_takeover_confirmed(plan: &RecoveryPlan, said: &[u64]) -> Result<(), Er
     Err(Error::Unmet(format!(
         "nothing was changed. Node {} would permanently abandon {}. It received its last change \
          at {}: writes that the other nodes acknowledged later are lost. If those nodes can still \
-         be started, start them instead; otherwise, pass --abandon {}",
+         be started, start them instead.\n{}\nTo continue with this node's metadata, pass --abandon {}",
         plan.node,
         named.collect::<Vec<_>>().join(" and "),
         time(plan.changed.0),
+        backup_advice(plan),
         typed.join(",")
     )))
 }
 
+/// Says when a restore loses less. This node can examine only its own backends.
+fn backup_advice(plan: &RecoveryPlan) -> String {
+    let found = plan.newer_backup.as_ref().map(|backup| {
+        format!(
+            "Backend {} has a newer backup, with changes up to {}: to keep them, run `vaultaire cluster \
+             restore` here instead. ",
+            backup.backend,
+            time(backup.changed.0)
+        )
+    });
+
+    format!(
+        "{}If this node was down or behind, the backups on the other nodes' disks can be newer. On a machine \
+         with such disks, `vaultaire cluster restore` without --accept-incomplete prints the time that it \
+         would reach: if that is the latest, restore there instead.",
+        found.unwrap_or_default()
+    )
+}
+
 fn next_steps(plan: &RecoveryPlan, node: &StoppedNode) -> String {
     format!(
-        "node {} will be the only member of the cluster from its next start:\n\n  \
+        "node {} will be the only member of the cluster from its next start.\n\n\
+         {} Until the start, `vaultaire cluster recover --cancel` undoes the recovery. To start the node:\n\n  \
          {}\n\n\
          Its metadata lacks writes that other nodes acknowledged after {}. Garbage collection is \
          paused on all backends until you have reviewed the unknown blobs:\n\n  \
          vaultaire cluster reconcile",
         plan.node,
+        backup_advice(plan),
         node.start_command(),
         time(plan.changed.0),
     )

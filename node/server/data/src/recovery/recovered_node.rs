@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use vaultaire_cluster::data_dir::identity::DataDir;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::data_dir::succession::Succession;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::authority::Authority;
@@ -12,6 +13,7 @@ use vaultaire_proto::{NodeId, TimeMs};
 use vaultaire_runtime::config::settings::Settings;
 
 use crate::recovery::former_cluster::FormerCluster;
+use crate::recovery::sources::Sources;
 
 /// What a recovery will do.
 #[derive(Clone, Debug)]
@@ -21,6 +23,14 @@ pub struct RecoveryPlan {
     /// The nodes that the recovery removes, with their names.
     pub abandoned: Vec<(NodeId, String)>,
     /// When this node received its last change. What the others have acknowledged since is unknown.
+    pub changed: TimeMs,
+    pub newer_backup: Option<NewerBackup>,
+}
+
+/// A backup on one of this node's backends with changes that the node has not received.
+#[derive(Clone, Debug)]
+pub struct NewerBackup {
+    pub backend: String,
     pub changed: TimeMs,
 }
 
@@ -68,6 +78,7 @@ impl QuorumRecovery {
             generation: former.next_generation(settings, node).await?,
             abandoned: others.iter().map(|row| (row.id, row.name.clone())).collect(),
             changed: former.changed,
+            newer_backup: newer_backup(&former, settings).await,
         };
         Ok(Self { data_dir, plan })
     }
@@ -121,6 +132,22 @@ pub async fn begin(data_dir: &DataDir, settings: &Settings) -> Result<(), Error>
     })?;
     let generation = former.next_generation(settings, node).await?.max(planned.generation);
     data_dir.begin_succession(Succession { generation, ..planned })
+}
+
+/// A node that was down or behind can be older than the backups that the others have stored meanwhile.
+async fn newer_backup(former: &FormerCluster, settings: &Settings) -> Option<NewerBackup> {
+    let cipher = SecretCipher::open(&settings.secrets_path()).ok();
+    let sources = Sources::find(&settings.backends, former.cluster.cluster).await;
+
+    let mut newer = Vec::new();
+    for source in &sources.examined {
+        if let Some(changed) = source.last_change(&former.cluster, cipher.as_ref()).await
+            && changed > former.changed
+        {
+            newer.push(NewerBackup { backend: source.backend.name().to_owned(), changed });
+        }
+    }
+    newer.into_iter().max_by_key(|backup| backup.changed)
 }
 
 async fn read_rows(data_dir: &Path) -> Result<Option<FormerCluster>, Error> {

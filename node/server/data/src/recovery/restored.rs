@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use futures::future::LocalBoxFuture;
 use tempfile::NamedTempFile;
 use vaultaire_cluster::data_dir::identity::DataDir;
+use vaultaire_cluster::data_dir::recovery_hints::COMPARE_WITH_RECOVERY;
 use vaultaire_cluster::data_dir::replaced;
 use vaultaire_cluster::data_dir::secrets::{Secret, SecretCipher};
 use vaultaire_cluster::data_dir::succession::Succession;
@@ -290,8 +291,8 @@ impl Metadata {
 
         former.ensure_silent(authority.as_ref(), node, &members, settings).await.map_err(|error| {
             Error::Unmet(format!(
-                "{error}. If a node is intact, run `vaultaire cluster recover` there instead, which loses less than a \
-                 restore. To test a backup while its cluster runs, restore it on a machine that cannot reach these nodes"
+                "{error}. {COMPARE_WITH_RECOVERY}. To test a backup while its cluster runs, restore it on a machine \
+                 that cannot reach these nodes"
             ))
         })
     }

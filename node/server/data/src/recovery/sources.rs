@@ -7,8 +7,11 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use vaultaire_cluster::data_dir::identity;
+use vaultaire_cluster::data_dir::recovery_hints::COMPARE_WITH_RECOVERY;
+use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::ClusterId;
+use vaultaire_proto::row::ClusterRow;
+use vaultaire_proto::{ClusterId, TimeMs};
 use vaultaire_runtime::config::settings::{NamedBackend, Settings};
 use vaultaire_storage::backend::{Backend, BackendKind};
 use vaultaire_storage::config::BackendConfig;
@@ -19,7 +22,7 @@ use crate::backends::existing::{self, read_disk};
 use crate::backup::changes::{self, StoredObject};
 use crate::backup::file::Header;
 use crate::backup::mirror::{MirrorFile, failure};
-use crate::backup::stored;
+use crate::backup::{history, stored};
 
 /// How many of the newest full backups on each backend are considered.
 const BACKUPS_MAX: usize = 3;
@@ -89,6 +92,26 @@ impl Source {
         let increments = changes::list(&backend, &changes::prefix(cluster)).await?;
         Ok(Self { backend, backups, increments, mirrors: Vec::new(), failed_mirrors: Vec::new() })
     }
+
+    /// The time of the last change in the backups of a catalog generation. An incremental backup follows every full
+    /// one, so the newest of them is enough.
+    pub async fn last_change(
+        &self,
+        cluster: &ClusterRow,
+        cipher: Option<&SecretCipher>,
+    ) -> Option<TimeMs> {
+        let prefix = format!("{}{}/", changes::prefix(cluster.cluster), cluster.generation);
+        let newest =
+            self.increments.iter().rfind(|object| object.key.as_str().starts_with(&prefix))?;
+
+        match changes::load(&self.backend, &newest.key, cipher).await {
+            Ok(Some(loaded)) => {
+                loaded.groups.iter().map(|group| TimeMs(history::end_of(group).stamped_at_ms)).max()
+            }
+            // A backup that cannot be read now may have any change up to its own time.
+            Ok(None) | Err(_) => Some(newest.taken_at),
+        }
+    }
 }
 
 async fn open(named: &NamedBackend, cluster: ClusterId) -> Result<Source, Error> {
@@ -144,11 +167,12 @@ pub async fn ensure_unclaimed(settings: &Settings) -> Result<(), Error> {
     // Startup reports an unreadable backend later, and a restore is still possible then.
     let Some((cluster, place)) = owners(settings).await.0.pop_first() else { return Ok(()) };
     let join = if settings.peer.is_some() {
-        " If other nodes of that cluster still serve, run `vaultaire cluster token --replace NAME` on \
-         one of them instead, and join with that token here. If one is intact but has no quorum, run \
-         `vaultaire cluster recover` there, which loses less than a restore."
+        format!(
+            " If other nodes of that cluster still serve, run `vaultaire cluster token --replace NAME` on \
+             one of them instead, and join with that token here. {COMPARE_WITH_RECOVERY}."
+        )
     } else {
-        ""
+        String::new()
     };
     Err(Error::Unmet(format!(
         "{} has no metadata, but backend {place} holds data of cluster {cluster}, so no new cluster was \
