@@ -10,7 +10,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ScanPosition, queries};
 use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
-use vaultaire_proto::row::{BackendRow, BlobOwner, BlobRow, BlobState};
+use vaultaire_proto::row::{BackendRow, BackendState, BlobOwner, BlobRow, BlobState};
 use vaultaire_proto::{Consistency, GroupId};
 use vaultaire_runtime::admin::{FindingKind, VerifyPhase};
 use vaultaire_runtime::grpc::labels::short_backend;
@@ -299,19 +299,31 @@ impl Verifier {
         }
         let fresh = Consistency::Linearizable;
         let live = queries::live_data(self.proposer.catalog(), fresh).await?;
-        let advice = match region_clients::takes_part(self.proposer.catalog()).await? {
-            true => "; `vaultaire backend losses` shows which can be recovered from other regions",
-            false => "",
-        };
+        let has_regions = region_clients::takes_part(self.proposer.catalog()).await?;
+
         for (id, Unchecked { copies, why }) in std::mem::take(&mut self.unchecked) {
             let copies = copies.min(live.get(&id).map_or(0, |(blobs, _)| *blobs));
             if copies == 0 {
                 continue;
             }
+
             let row = rows.iter().find(|row| row.id == id);
+            let backend = row.map_or_else(|| id.to_string(), |row| short_backend(row, rows));
+            let advice = if row.is_some_and(|row| row.state == BackendState::Lost) {
+                format!(
+                    "; `vaultaire backend losses {backend}` names the versions that have no other copy"
+                )
+            } else if has_regions {
+                format!(
+                    "; `vaultaire backend losses {backend}` shows which can be recovered from other regions"
+                )
+            } else {
+                String::new()
+            };
+
             self.report(Finding {
                 kind: FindingKind::Unreadable,
-                backend: row.map_or_else(|| id.to_string(), |row| short_backend(row, rows)),
+                backend,
                 unchecked_copies: copies,
                 detail: format!("{copies} copies were not checked: {why}{advice}"),
                 ..Finding::default()

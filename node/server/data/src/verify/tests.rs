@@ -181,6 +181,21 @@ async fn copies_that_cannot_be_asked_for_are_counted_in_one_finding() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_finding_of_a_lost_backend_names_the_command_that_lists_its_versions() {
+    let world = TestCluster::new(quick()).await;
+    world.put("a", b"bytes").await;
+
+    let backend = world.backend.id();
+    let lose = Operation::SetBackendState { backend, state: BackendState::Lost };
+    world.context.proposer.commit_accepted("it", GroupId::CONTROL, lose).await.unwrap();
+    world.context.registry.remove(backend).unwrap();
+
+    let (_, findings) = verify(&world).await;
+    let command = format!("`vaultaire backend losses memory#{backend}`");
+    assert!(findings.iter().any(|finding| finding.detail.contains(&command)), "{findings:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn copies_that_went_during_the_check_are_not_reported() {
     let world = TestCluster::new(quick()).await;
     for (stays, findings) in [(true, vec![1]), (false, Vec::new())] {
