@@ -131,7 +131,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Objects have no intact copy"
-          action: "Do not erase any disk. After a restore, run `vaultaire cluster reconcile` first. `vaultaire verify` names the affected versions: recover or delete them (with `vaultaire site purge` if they are deleted versions), and run it again. `vaultaire backend losses NAME` applies only if that whole backend is lost."
+          action: "Do not erase any disk. After a restore, run `vaultaire cluster reconcile` first. `vaultaire verify` names the versions with corrupt or missing copies, and `vaultaire backend losses NAME` those on a lost backend. Recover or delete them (with `vaultaire site purge` if they are deleted versions), and run `vaultaire verify` again. A locked version cannot be deleted until its lock ends."
       - alert: VaultaireObjectsUnavailable
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="objects_unavailable", cause=""})
         for: 5m
@@ -222,6 +222,13 @@ groups:
         annotations:
           summary: "Backend {{ $labels.subject }} has no recent full backup"
           action: "Run `vaultaire backup list` on that node, and check `vaultaire backend list`."
+      - alert: VaultaireBackupScheduleIgnored
+        expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="backup_schedule_ignored", cause=""})
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Scheduled backups have stopped, or depend on which node leads"
+          action: "Give every node the same `[backup]` section, and restart the changed nodes. To end the schedule instead, reduce the section to `keep = \"0s\"` on every node."
       - alert: VaultaireLogMirrorMissing
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="log_mirror_missing", cause=""})
         for: 15m

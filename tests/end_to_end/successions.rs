@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Output;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use aws_sdk_s3::Client;
 use aws_sdk_s3::types::{BucketVersioningStatus, VersioningConfiguration};
@@ -20,6 +20,8 @@ use crate::surfaces::try_get;
 use crate::tiers::{add_backend, cloud_section};
 
 const OBJECTS: usize = 20;
+
+const SCHEDULE: &str = "[backup]\nto = [\"hot\"]\npassphrase_file = \"passphrase\"\n";
 
 /// Three nodes with a copy of every object on each disk.
 async fn cluster_with_objects() -> Cluster {
@@ -126,6 +128,8 @@ async fn one_survivor_goes_on_and_those_that_come_back_serve_nothing() {
     cluster.kill(3);
     let asked = refusal(&cluster.try_run_cli(1, &recover));
     assert!(asked.contains("--abandon 2,3") && asked.contains("last change at 20"), "{asked}");
+    assert!(asked.contains("backups on the other nodes' disks"), "{asked}");
+    assert!(!asked.contains("has a newer backup"), "{asked}");
     let said = [&recover[..], &["--abandon", "3,2"]].concat();
     assert_eq!(cluster.run_cli(1, &said)["generation"], 2);
     cluster.start_node(1);
@@ -189,24 +193,52 @@ async fn a_recovery_is_not_begun_while_the_nodes_that_were_abandoned_serve_again
     assert!(nothing.contains("no recovery to cancel"), "{nothing}");
 }
 
+/// Waits until one of these nodes has stored all changes until now in the backend `cloud`.
+fn wait_for_cloud_backup(cluster: &Cluster, nodes: &[usize]) {
+    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time").as_millis();
+    let is_current = |destination: &Value| {
+        let until_ms = destination["restorable_until_ms"].as_u64().map(u128::from);
+        destination["backend"] == "cloud" && until_ms > Some(now_ms)
+    };
+
+    cluster.run_worker_until("backups", "the cloud has the changes", |cluster| {
+        nodes.iter().any(|node| {
+            let listed = cluster.run_cli(*node, &["backup", "list"]);
+            listed["destinations"].as_array().expect("a list").iter().any(is_current)
+        })
+    });
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_shared_store_ends_former_nodes_that_do_not_reach_the_survivor() {
     let store = Server::start(Options::default());
     let mut cluster = Cluster::start(3);
     let section = cloud_section(&cluster, &store);
     add_backend(&mut cluster, &[1, 2, 3], |_| section.clone());
+    passphrase(&cluster, "correct horse battery staple");
     for node in 1..=3 {
-        cluster.reconfigure(node, |text| text.replace("[\"hot\"]", "[\"cloud\"]"));
+        cluster.reconfigure(node, |text| {
+            format!("{text}{SCHEDULE}changes_every = \"1s\"\n").replace("[\"hot\"]", "[\"cloud\"]")
+        });
         cluster.wait_until_settled();
     }
     for number in 0..OBJECTS {
         put(&cluster, 2, &format!("object-{number}"), body(number)).await;
     }
-    for number in 1..=3 {
-        cluster.kill(number);
-    }
+
+    // The survivor misses a write that the backups in the store have.
+    cluster.kill(1);
+    put(&cluster, 2, "missed", b"by the survivor").await;
+    wait_for_cloud_backup(&cluster, &[2, 3]);
+    cluster.kill(2);
+    cluster.kill(3);
+
     let recover = ["cluster", "recover", "--config", text(&cluster.node(1).config)];
-    cluster.run_cli(1, &[&recover[..], &["--abandon", "2,3"]].concat());
+    let preview = refusal(&cluster.try_run_cli(1, &recover));
+    assert!(preview.contains("Backend cloud has a newer backup"), "{preview}");
+    let planned = cluster.run_cli(1, &[&recover[..], &["--abandon", "2,3"]].concat());
+    assert!(planned["newer_backup_ms"].as_u64() > planned["last_change_ms"].as_u64(), "{planned}");
+
     cluster.start_node(1);
     cluster.stop(1);
     // Alone, it never has a majority.
@@ -341,6 +373,54 @@ fn a_backup_right_after_a_restart_has_the_configured_retention() {
     let file = encrypted.with_file_name("early.backup");
     let create = ["backup", "create", text(&file), "--passphrase-file", text(&encrypted)];
     assert_eq!(cluster.run_cli(2, &create)["kept_ms"], 172_800_000);
+}
+
+/// The message of a problem that `info` lists on a node.
+fn problem(cluster: &Cluster, node: usize, code: &str) -> Option<String> {
+    let output = cluster.try_run_cli(node, &["info"]);
+    let info: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    let found = info["problems"].as_array()?.iter().find(|problem| problem["code"] == code)?;
+    found["message"].as_str().map(str::to_owned)
+}
+
+#[test]
+fn a_schedule_that_a_node_lacks_is_reported() {
+    let mut cluster = Cluster::start(2);
+    passphrase(&cluster, "correct horse battery staple");
+    cluster.reconfigure(2, |text| format!("{text}{SCHEDULE}"));
+
+    for node in [1, 2] {
+        let message = problem(&cluster, node, "backup_schedule_ignored").expect("a problem");
+        assert!(message.contains("node 1 has no schedule"), "{message}");
+    }
+}
+
+#[test]
+fn a_schedule_that_has_stopped_is_reported_until_it_is_ended() {
+    let mut cluster = Cluster::start(1);
+    passphrase(&cluster, "correct horse battery staple");
+    let wait_for_retention = |cluster: &Cluster, kept_ms: u64| {
+        cluster.run_worker_until("backups", "the retention is applied", |cluster| {
+            cluster.run_cli(1, &["backup", "list"])["kept_ms"] == kept_ms
+        });
+    };
+
+    cluster.reconfigure(1, |text| format!("{text}{SCHEDULE}"));
+    wait_for_retention(&cluster, 604_800_000);
+    assert_eq!(problem(&cluster, 1, "backup_schedule_ignored"), None);
+    assert_eq!(problem(&cluster, 1, "secret_not_saved"), None);
+
+    // A restore on a reinstalled machine also brings back the retention without the section.
+    cluster.reconfigure(1, |text| text.replace(SCHEDULE, ""));
+    let message = problem(&cluster, 1, "backup_schedule_ignored").expect("a problem");
+    assert!(message.contains("scheduled backups have stopped"), "{message}");
+    assert!(problem(&cluster, 1, "secret_not_saved").is_some());
+    let refused = refusal(&cluster.try_run_cli(1, &["backup", "release", "--yes"]));
+    assert!(refused.contains("keep = \"0s\""), "{refused}");
+
+    cluster.reconfigure(1, |text| format!("{text}[backup]\nkeep = \"0s\"\n"));
+    wait_for_retention(&cluster, 0);
+    assert_eq!(problem(&cluster, 1, "backup_schedule_ignored"), None);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -84,6 +84,12 @@ async fn release_retained(
     ctx: &BackupContext,
     _: admin::ReleaseRetainedDataRequest,
 ) -> Result<admin::ReleaseRetainedDataResponse, Error> {
+    if !ctx.has_backup_retention {
+        let why = "nothing was released, because this node has no backup schedule: run the command on a node \
+                   that has one. To end the retention, set `[backup] keep = \"0s\"` on every node, and restart them";
+        return Err(Error::Unmet(why.to_owned()));
+    }
+
     ctx.keeper.flush().await;
     let Some(TimeMs(until_ms @ 1..)) = ctx.keeper.scheduled_until().await? else {
         let why = "nothing was released, because this node has not stored a scheduled backup in every \

@@ -7,6 +7,7 @@
 pub mod code;
 pub mod cluster;
 pub mod repair;
+pub mod backup_schedules;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

@@ -70,6 +70,7 @@ async fn check_cluster(ctx: &StatusContext) -> Result<ClusterCheck, Error> {
     let status = command_level::answer(status);
     let replies = join_all(rows.iter().map(|row| ask_one(&ctx.members, row.id)));
     let (replies, status) = join(replies, status).await;
+    let status = status.unwrap_or_default();
     let furthest = furthest(&replies);
     let counted = replies.iter().flatten().filter_map(|reply| reply.redundancy.as_ref());
     let counted_backends =
@@ -83,6 +84,8 @@ async fn check_cluster(ctx: &StatusContext) -> Result<ClusterCheck, Error> {
         let own = reply.iter().flat_map(|report| &report.health);
         reported.extend(own.map(|problem| Problem::from_wire(row.id, problem)));
     }
+    reported.extend(backup_schedule_problem(&rows, &replies, status.kept_for_backups_ms));
+
     let nodes = Vec::from_iter(
         rows.iter().zip(replies).map(|(row, reply)| to_proto(row, reply, &furthest)),
     );
@@ -102,7 +105,6 @@ async fn check_cluster(ctx: &StatusContext) -> Result<ClusterCheck, Error> {
         (Vec::new(), false)
     });
 
-    let status = status.unwrap_or_default();
     let info = admin::GetInfoResponse {
         problems: health::cluster::problems(&nodes, reported)
             .iter()
@@ -120,6 +122,17 @@ async fn check_cluster(ctx: &StatusContext) -> Result<ClusterCheck, Error> {
         }),
     };
     Ok(ClusterCheck { info, is_complete })
+}
+
+fn backup_schedule_problem(
+    rows: &[NodeRow],
+    replies: &[NodeReply],
+    kept_ms: u64,
+) -> Option<Problem> {
+    let schedules = rows.iter().zip(replies).filter_map(|(row, reply)| {
+        Some((row.id, reply.as_ref().ok()?.backup_schedule.as_deref()?))
+    });
+    health::backup_schedules::problem(&Vec::from_iter(schedules), kept_ms)
 }
 
 /// The backends that work for some node. `None` if an earlier release does not report its own.

@@ -402,12 +402,14 @@ impl SelfDiagnosis for NodeReadiness {
             .iter()
             .filter(|problem| !problem.is_warning() && problem.code != Code::NodeUnreachable);
         let own_backends = self.watched.get().map(Watched::usable_backends).unwrap_or_default();
+        let backups = self.backups.get().and_then(Weak::upgrade);
 
         wire::DescribeResponse {
             problems: errors.map(|problem| problem.message.clone()).collect(),
             health: problems.iter().map(Problem::to_wire).collect(),
             redundancy: self.watched.get().map(|watched| watched.metrics.blob_counts()),
             own_backends,
+            backup_schedule: backups.and_then(|backups| backups.schedule()),
             ..wire::DescribeResponse::default()
         }
     }

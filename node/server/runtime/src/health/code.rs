@@ -80,7 +80,7 @@ codes! {
     PathUnused = "path_unused", Warning,
         "Mount an empty disk at that path, or remove the path from the configuration. Then run `vaultaire setup` again, or restart a node that it did not set up.";
     ObjectsUnreadable = "objects_unreadable", Critical,
-        "Do not erase any disk. After a restore, also of a cloud store, run `vaultaire cluster reconcile` first. `vaultaire verify` names the affected versions: recover or delete them (with `vaultaire site purge` if they are deleted versions), and run it again. `vaultaire backend losses NAME` applies only if that whole backend is lost.";
+        "Do not erase any disk. After a restore, also of a cloud store, run `vaultaire cluster reconcile` first. `vaultaire verify` names the versions with corrupt or missing copies, and `vaultaire backend losses NAME` those on a lost backend. Recover or delete them (with `vaultaire site purge` if they are deleted versions), and run `vaultaire verify` again. A locked version cannot be deleted until its lock ends.";
     ObjectsUnavailable = "objects_unavailable", Critical,
         "Bring back the unreachable nodes or backends, and do not erase their disks.";
     CopiesMissing = "copies_missing", Error,
@@ -111,6 +111,8 @@ codes! {
         "`vaultaire backup list` on that node shows why its backups fail.";
     BackupOld = "backup_old", Warning,
         "Run `vaultaire backup list` on that node, and check `vaultaire backend list`.";
+    BackupScheduleIgnored = "backup_schedule_ignored", Warning,
+        "Give every node the same `[backup]` section, and restart the changed nodes. To end the schedule instead, reduce the section to `keep = \"0s\"` on every node.";
     LogMirrorMissing = "log_mirror_missing", Warning,
         "`vaultaire backup list` shows why no data disk accepts the log mirror.";
     SecretNotSaved = "secret_not_saved", Warning,

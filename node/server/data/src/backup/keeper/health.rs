@@ -14,7 +14,7 @@ use vaultaire_runtime::admin;
 use vaultaire_runtime::config::gc::millis;
 use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::health::code::Code;
-use vaultaire_runtime::health::{CLUSTER, Problem, node_subject};
+use vaultaire_runtime::health::{CLUSTER, Problem, backup_schedules, node_subject};
 use vaultaire_runtime::metrics::BackupState;
 
 use super::{BackupKeeper, plan};
@@ -44,6 +44,11 @@ impl BackupKeeper {
                 .extend(warning.map(|text| Problem::new(Code::CloudBackupMissing, CLUSTER, text)));
         }
         Ok(warnings)
+    }
+
+    /// This node's schedule, for the comparison with those of the others. `None` if it stores no backups.
+    pub fn schedule(&self) -> Option<String> {
+        self.ctx.is_enabled.then(|| backup_schedules::describe(self.ctx.settings.as_ref()))
     }
 
     /// The warnings that other nodes cannot derive from the metadata.
@@ -183,11 +188,13 @@ impl BackupKeeper {
     }
 
     /// Whether an operator still has to save the recovery secret. The passphrase of `[backup]` also decrypts every
-    /// backup.
+    /// backup, but only of the nodes that have the section.
     fn lacks_secret(&self, status: &ClusterStatus) -> bool {
+        let lacks_schedule = self.schedule().is_some_and(|schedule| schedule.is_empty());
+
         status.command_level >= DEFAULT_BACKUPS_LEVEL
             && !status.has_saved_secret()
-            && status.kept_for_backups_ms == 0
+            && (status.kept_for_backups_ms == 0 || lacks_schedule)
     }
 
     /// Whether the settings send backups to a cloud.
