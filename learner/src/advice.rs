@@ -344,6 +344,7 @@ impl Advice {
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = self.log.warnings();
         warnings.extend(self.change.present.warnings());
+        warnings.extend(self.change.warnings());
         for class in &self.unpriced_classes {
             warnings.push(format!(
                 "{} objects are in {}, which {} does not have; they are priced as in {}",

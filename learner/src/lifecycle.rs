@@ -77,6 +77,10 @@ impl Rule {
             && self.smaller_than.is_none_or(|limit| size_bytes < limit)
     }
 
+    pub fn has_filter(&self) -> bool {
+        !self.prefix.is_empty() || self.larger_than.is_some() || self.smaller_than.is_some()
+    }
+
     /// The rule's transitions for an object that matches it.
     pub fn transitions_for(
         &self,

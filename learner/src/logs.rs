@@ -59,6 +59,7 @@ pub mod stored;
 pub mod tables;
 pub mod times;
 pub mod unlogged;
+pub mod version_id;
 pub mod versions;
 pub mod locks;
 
@@ -165,6 +166,8 @@ pub struct ObjectFacts<'a> {
     pub key: &'a str,
     /// The storage class in which an inventory lists it.
     pub class: Option<&'a str>,
+    /// As in [`listings::Listing`].
+    pub idle_days_max: Option<u64>,
     /// The changes of its class that the log or an inventory shows, with their times.
     pub moves: Vec<(u64, &'a str)>,
     pub renewals: &'a [Renewal],
@@ -183,6 +186,7 @@ impl Log {
             bucket: self.names.bucket_of(object),
             key: self.names.key(object),
             class: self.storage_class(object),
+            idle_days_max: self.classes.idle_days_max(self.classes.number_of(object)),
             moves: self.classes.moves(object).collect(),
             renewals: self.renewals.get(&object).map_or(&[], Vec::as_slice),
         }
@@ -193,7 +197,8 @@ impl Log {
         let told = self.classes.moves_by_name((&self.names.buckets[bucket as usize], key));
         let mut moves: Vec<(u64, &str)> = told.chain(object.moved_s.zip(class)).collect();
         moves.sort_by_key(|(at_s, _)| *at_s);
-        ObjectFacts { bucket, key, class, moves, renewals: &[] }
+        let idle_days_max = self.classes.idle_days_max(object.class);
+        ObjectFacts { bucket, key, class, idle_days_max, moves, renewals: &[] }
     }
 
     /// The number of objects in each class that an inventory or the log names.

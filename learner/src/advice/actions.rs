@@ -5,14 +5,17 @@ use std::cmp::Reverse;
 
 use serde::Serialize;
 
-use crate::advice::Advice;
 use crate::advice::besides::{Beside, BesideKind};
 use crate::advice::noncurrent::NoncurrentVersions;
+use crate::advice::{Advice, Logged};
 use crate::lifecycle::change::UPLOAD_DAYS;
 use crate::lifecycle::commands::quoted;
 use crate::options::{Invocation, Options};
 use crate::provider::Provider;
-use crate::text::{money, size};
+use crate::text::{days, money, size};
+
+/// The range of a saving from a shorter log carries a caveat.
+const SHORT_LOG_DAYS: u64 = 90;
 
 /// Commands are spelt out for this many buckets.
 pub(super) const BUCKETS_MAX: usize = 3;
@@ -137,6 +140,14 @@ impl Writer<'_> {
             1 => ".".to_owned(),
             months => format!("; the moves have paid for themselves within {months} months."),
         };
+        let logged_days = advice.logged.as_ref().map(Logged::days);
+        if let Some(logged_days) = logged_days.filter(|logged_days| *logged_days < SHORT_LOG_DAYS) {
+            details += &format!(
+                " A log of {} cannot show reads or deletions that come less often, such as monthly \
+                 ones. With those, the saving may be far below this range, or none.",
+                days(logged_days)
+            );
+        }
         if !advice.rules.is_empty() && !advice.dropped_rules.is_empty() {
             details += &format!(" The moves of {} end.", advice.dropped_rules.join(", "));
         }
@@ -211,15 +222,21 @@ impl Writer<'_> {
         };
         let mut details = format!(
             "Overwritten and deleted objects can be recovered from these versions. The rule \
-             permanently deletes each one {when}. The saving excludes the versions that it keeps."
+             permanently deletes each one {when}. The saving excludes the versions that it keeps, \
+             and those within a minimum storage duration."
         );
         if locked_bytes > 0 {
             details +=
                 &format!(" It also excludes {} under Object Lock.", size(locked_bytes.into()));
         }
 
+        if let Some(overridden) = change.overridden_in_words(days) {
+            details += &format!(" Note that {overridden}.");
+        }
+
         // A current rule may already expire the versions by their tags.
-        let has_tag_rule = change.present.rules.iter().any(|rule| rule.expires_tagged_versions);
+        let has_tag_rule =
+            change.present.rules.iter().any(|rule| rule.tagged_versions_days.is_some());
         let title = format!("Delete {}", Beside::of_noncurrent(expirable).in_words());
 
         (expirable.versions > 0).then(|| Action {

@@ -21,6 +21,9 @@ const DOUBTED_DAYS_MIN: f64 = 61.0;
 /// A shorter log proves too little for a tier that needs restores.
 const ARCHIVE_LOG_DAYS_MIN: f64 = 90.0;
 
+/// A group has no turnover if the log deletes a smaller part of its bytes.
+const TURNOVER_PART: u128 = 100;
+
 /// Two estimates in nano-dollars: from the earlier part of the log, and from the later one.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Worth([f64; 2]);
@@ -142,6 +145,14 @@ impl Subject<'_> {
         RuleEffects { expires_days: self.present.expires_days, ..fate }
     }
 
+    /// Whether more than a few of the objects are replaced, deleted or expired.
+    pub fn has_turnover(&self) -> bool {
+        let deleted: u128 = self.usage.ages.values().map(|sums| sums.deleted).sum();
+        let stored: u128 = self.usage.stock.values().map(|stock| stock.bytes).sum();
+
+        self.present.expires_days.is_some() || deleted * TURNOVER_PART > stored
+    }
+
     /// The indexes, in their file, of the current rules that move the group's objects.
     pub fn movers(&self) -> impl Iterator<Item = usize> {
         let rules = self.group.rules.iter().map(|place| &self.rules.rules[*place]);
@@ -156,12 +167,17 @@ impl Subject<'_> {
     /// The cost of a year, including the minimum storage duration that remains at its end. Transition fees count twice,
     /// so that a move must pay for itself in half a year.
     pub fn cost(&self, fate: &RuleEffects) -> Worth {
-        self.cost_of(self.usage, fate)
+        self.cost_of(self.usage, fate, self.doubted_reads)
     }
 
-    /// The same if no object had moved yet.
+    /// The same with only the reads that the log shows. The safety margin is no reason to give up a current rule.
+    pub fn logged_cost(&self, fate: &RuleEffects) -> Worth {
+        self.cost_of(self.usage, fate, 0.0)
+    }
+
+    /// That cost if no object had moved yet.
     pub fn cost_afresh(&self, fate: &RuleEffects) -> Worth {
-        self.cost_of(&self.all_hot(), fate)
+        self.cost_of(&self.all_hot(), fate, 0.0)
     }
 
     /// The cost of a year with everything in the hot tier. It is the same before and after a change.
@@ -172,11 +188,11 @@ impl Subject<'_> {
             .paid
     }
 
-    fn cost_of(&self, usage: &Usage, fate: &RuleEffects) -> Worth {
+    fn cost_of(&self, usage: &Usage, fate: &RuleEffects, doubted_reads: f64) -> Worth {
         Worth(self.habits.each_ref().map(|habits| {
             let year = forecast::year(self.evidence.book, (usage, habits), &self.present, fate);
             let costs = year[MONTHS - 1];
-            costs.paid + costs.owed + costs.fees + costs.read_daily * self.doubted_reads
+            costs.paid + costs.owed + costs.fees + costs.read_daily * doubted_reads
         }))
     }
 

@@ -18,7 +18,7 @@ use crate::lifecycle::Lifecycle;
 use crate::lifecycle::file::LifecycleFile;
 use crate::logs::classes::StorageClasses;
 use crate::logs::inventory_stats::InventoryStats;
-use crate::logs::listings::{BUCKETS_MAX, Listing, Listings};
+use crate::logs::listings::{BUCKETS_MAX, Listing, Listings, idle_since_s};
 use crate::logs::read_stats::ReadStats;
 use crate::logs::versions::collector::{RowPlace, VersionCollector};
 use crate::logs::versions::evidence::RowKind;
@@ -90,8 +90,7 @@ impl<'a> Census<'a> {
         let classes = &self.version_classes;
         let history = versions.finish_without_log(self.today_s, classes, &mut self.stats)?;
 
-        let rules: Vec<&Lifecycle> = self.buckets.iter().map(|(_, rules)| rules).collect();
-        NoncurrentVersions::of_inventory(&history, classes, &rules, self.book, options)
+        NoncurrentVersions::of_inventory(&history, classes, &self.buckets, self.book, options)
     }
 
     /// Fails if the sums cannot be trusted.
@@ -118,7 +117,7 @@ impl<'a> Census<'a> {
             self.buckets.into_iter().zip(&self.folders.roots).map(|((name, rules), root)| {
                 let root =
                     Folder::new((&self.folders, *root), &mut self.usages, (&rules, self.listed_s));
-                Bucket { name, root, rules }
+                Bucket { name, root, rules, is_versioned: false }
             });
         (buckets.collect(), costs)
     }
@@ -201,7 +200,10 @@ impl Listings for Census<'_> {
             size_bytes,
             (created_s, written_s.is_none()),
         );
-        usage.add_stock(tier, (key, size_bytes), (created_s, self.listed_s));
+
+        // The price in Intelligent-Tiering follows from the age, so an object that is in use counts as younger.
+        let idle_since_s = idle_since_s(created_s, self.listed_s, listing.idle_days_max);
+        usage.add_stock(tier, (key, size_bytes), (idle_since_s, self.listed_s));
     }
 
     fn add_noncurrent(&mut self, listing: Listing<'_>) {

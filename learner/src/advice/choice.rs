@@ -90,7 +90,29 @@ impl<'a> Chooser<'a, '_> {
         // If a new rule overlaps a current one anyway, prefer replacing it: fewer rules are easier to read.
         let margin = if adding.picks.iter().any(overlaps) { -SCHEDULE_SHARE } else { CHANGE_SHARE };
         let is_better = replacing.worth > adding.worth + margin * unruled;
-        if is_better && !replacing.picks.is_empty() { replacing } else { adding }
+
+        // The worth includes the safety margin, which speaks against any rule with retrieval fees.
+        let cost = self.logged_cost(buckets, &replacing);
+        let saves = (self.logged_cost(buckets, &Plan::default()) - cost).proved() > 0.0
+            && (self.logged_cost(buckets, &adding) - cost).proved() > -SCHEDULE_SHARE * unruled;
+
+        if is_better && saves && !replacing.picks.is_empty() { replacing } else { adding }
+    }
+
+    /// The cost of a plan with only the reads that the log shows.
+    fn logged_cost(self, buckets: &'a [Bucket], plan: &Plan<'a>) -> Worth {
+        let mut cost = Worth::default();
+
+        for bucket in buckets {
+            for (folder, pick) in plan.covered(bucket) {
+                for subject in self.evidence.subjects(&bucket.rules, folder) {
+                    let pick = pick.filter(|pick| subject.group.sizes >= pick.sizes);
+                    let schedule = pick.map_or(&[][..], |pick| pick.schedule);
+                    cost = cost + subject.logged_cost(&subject.fate(&plan.dropped, schedule));
+                }
+            }
+        }
+        cost
     }
 
     /// Whether a current rule reaches a colder class than a schedule. Its saving may come after the year that is forecast.
@@ -130,7 +152,17 @@ impl<'a> Chooser<'a, '_> {
         };
         let movers =
             self.subjects(buckets).flat_map(|subject| subject.movers().collect::<Vec<_>>());
-        movers.filter(|origin| self.evidence.has_log() && is_known(origin)).collect()
+        let mut droppable: BTreeSet<usize> =
+            movers.filter(|origin| self.evidence.has_log() && is_known(origin)).collect();
+
+        // A noncurrent version keeps its class, so a rule saves more than the forecast of current objects shows.
+        for bucket in buckets.iter().filter(|bucket| bucket.is_versioned) {
+            for subject in self.subjects(std::slice::from_ref(bucket)).filter(Subject::has_turnover)
+            {
+                subject.movers().for_each(|origin| _ = droppable.remove(&origin));
+            }
+        }
+        droppable
     }
 
     /// The current rules that cost more than they save, even if no object had moved yet. Without that second test, a
@@ -145,7 +177,7 @@ impl<'a> Chooser<'a, '_> {
             for subject in moved {
                 let [with, without] =
                     [&dropped, &without].map(|dropped| subject.fate(dropped, &[]));
-                gain = gain + subject.cost(&with) - subject.cost(&without);
+                gain = gain + subject.logged_cost(&with) - subject.logged_cost(&without);
                 afresh = afresh + subject.cost_afresh(&with) - subject.cost_afresh(&without);
                 whole += subject.unruled();
             }

@@ -58,6 +58,8 @@ pub struct VersionSum {
 struct Stock<'a> {
     book: &'a Book,
     proposed: NoncurrentRule,
+    /// For each bucket, whether that rule would be written.
+    takes_rule: Vec<bool>,
     sums: NoncurrentVersions,
     month: ExactAmount,
     expirable_month: ExactAmount,
@@ -66,8 +68,11 @@ struct Stock<'a> {
 /// A noncurrent version at the time of the stock.
 struct StockVersion<'a> {
     now_s: u64,
+    bucket: u32,
     size_bytes: u64,
     tier: usize,
+    /// When it entered that tier. None: unknown.
+    entered_s: Option<u64>,
     idle_since_s: u64,
     times: VersionTimes<'a>,
     is_undated: bool,
@@ -82,7 +87,8 @@ struct Refund<'m, M>(&'m mut M);
 impl NoncurrentVersions {
     /// Also returns what they add to the bill of the current objects.
     pub fn of_log<'a>(survey: &'a Survey<'a>) -> Result<(Self, Ledger<'a>), Error> {
-        let empty = || (Stock::new(survey.book, survey.options), survey.ledger());
+        let no_stock = Stock::new(survey.book, survey.options, survey.log.names.buckets.iter());
+        let empty = || (no_stock.clone(), survey.ledger());
         let (mut stock, mut ledger) = empty();
 
         if survey.log.versions.has_versioned_bucket() {
@@ -98,18 +104,19 @@ impl NoncurrentVersions {
         Ok((stock.finish()?, ledger))
     }
 
-    /// `rules` has the current ones of each bucket.
+    /// `buckets` has the name and the current rules of each bucket.
     pub fn of_inventory(
         history: &VersionHistory,
         classes: &StorageClasses,
-        rules: &[&Lifecycle],
+        buckets: &[(String, Lifecycle)],
         book: &Book,
         options: &Options,
     ) -> Result<Self, Error> {
-        let mut stock = Stock::new(book, options);
+        let mut stock = Stock::new(book, options, buckets.iter().map(|(name, _)| name));
 
         for key in history.of_other_keys() {
             let key = key?;
+            let (_, rules) = &buckets[key.bucket as usize];
             let replaced_s = key.replaced_times_s();
             let latest_s = history.versioned(key.bucket).and_then(|one| one.inventories_s.last());
 
@@ -122,13 +129,19 @@ impl NoncurrentVersions {
                     noncurrent_s: *noncurrent_s,
                     newer_s: &replaced_s[index + 1..],
                 };
-                let end_s =
-                    rules[key.bucket as usize].noncurrent_expiry_s(&key.key, size_bytes, times);
+                let end_s = rules.noncurrent_expiry_s(&key.key, size_bytes, times);
+
+                let tier =
+                    classes.name(listed.class).map_or(book.hot, |class| tier_of(book, class));
+                let steps = rules.version_steps(book, &key.key, size_bytes, times);
+                let entered = steps.iter().find(|step| step.tier == tier);
 
                 stock.add(&StockVersion {
                     now_s: listed.at_s,
+                    bucket: key.bucket,
                     size_bytes,
-                    tier: classes.name(listed.class).map_or(book.hot, |class| tier_of(book, class)),
+                    tier,
+                    entered_s: entered.map(|step| step.at_s),
                     idle_since_s: listed.idle_since_s(known.written_s),
                     times,
                     is_undated: known.is_undated,
@@ -170,12 +183,14 @@ fn add_logged(
     }
 
     let read_s = life.reads.last().map_or(life.idle_since_s, |read| read.at_s);
-    let moved_s = course.itinerary(life).steps.last().map_or(0, |step| step.at_s);
+    let entered_s = course.entered_s();
     stock.add(&StockVersion {
         now_s,
+        bucket: version.bucket,
+        entered_s,
         size_bytes: life.size_bytes,
         tier: course.tier_at(now_s),
-        idle_since_s: read_s.max(moved_s),
+        idle_since_s: read_s.max(entered_s.unwrap_or(0)),
         times: noncurrent.times,
         is_undated: noncurrent.is_undated(),
         locked_until_s: survey.replay().retention.locked_until_s(noncurrent),
@@ -184,12 +199,19 @@ fn add_logged(
 }
 
 impl<'a> Stock<'a> {
-    fn new(book: &'a Book, options: &Options) -> Self {
+    fn new<'n>(
+        book: &'a Book,
+        options: &Options,
+        buckets: impl Iterator<Item = &'n String>,
+    ) -> Self {
         let proposed_days = options.versions_days.unwrap_or(PROPOSED_DAYS);
 
         Self {
             book,
             proposed: NoncurrentRule::expiring_all(Provider::of(book), proposed_days),
+            takes_rule: buckets
+                .map(|name| options.present_rules.takes_expiration(name, proposed_days))
+                .collect(),
             sums: NoncurrentVersions { proposed_days, ..NoncurrentVersions::default() },
             month: ExactAmount::ZERO,
             expirable_month: ExactAmount::ZERO,
@@ -215,7 +237,11 @@ impl<'a> Stock<'a> {
 
         let is_due = self.proposed.expiry_s(version.times).is_some_and(|at_s| at_s <= now_s);
         let is_kept_today = version.end_s.is_none_or(|at_s| at_s > now_s + LAG_S);
-        if !is_due || !is_kept_today {
+
+        // Until its minimum storage duration ends, a version is billed whether it exists or not.
+        let entered_s = version.entered_s.unwrap_or(version.times.noncurrent_s);
+        let is_bound = card.min_duration_s > 0 && entered_s + card.min_duration_s > now_s;
+        if !is_due || !is_kept_today || is_bound || !self.takes_rule[version.bucket as usize] {
             return;
         }
 

@@ -15,6 +15,8 @@ pub struct Bucket {
     pub name: String,
     pub root: Folder,
     pub rules: Lifecycle,
+    /// Known only with a log.
+    pub is_versioned: bool,
 }
 
 /// A new rule.

@@ -256,6 +256,7 @@ fn an_inventory_alone_tells_what_nobody_reading_would_save() {
         written_s: Some(BEGAN_S),
         class: None,
         moved_s: None,
+        idle_days_max: None,
         version: None,
     };
     census.begin_table(None);
@@ -325,6 +326,7 @@ fn text_gets_a_line_for_compression_and_small_old_objects_one_for_packs() {
                 written_s: Some(BEGAN_S),
                 class: None,
                 moved_s: None,
+                idle_days_max: None,
                 version: None,
             });
         }

@@ -6,6 +6,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::lifecycle::file::LifecycleFile;
 use crate::lifecycle::{Lifecycle, descent, due_s};
+use crate::logs::listings::idle_since_s;
 use crate::logs::{Log, ObjectFacts, Renewal};
 use crate::objects::history::{Life, TierStep};
 use crate::objects::points::end_of_day;
@@ -47,6 +48,11 @@ impl Course {
         self.moves.iter().rfind(|step| step.at_s <= at_s).map_or(self.uploaded, |step| step.tier)
     }
 
+    /// When the version made its last move. None: it has made none.
+    pub fn entered_s(&self) -> Option<u64> {
+        self.moves.last().map(|step| step.at_s)
+    }
+
     /// The tier steps by which a part of the version's life is charged. If the version is older than that part, they
     /// begin with its last earlier move.
     pub fn itinerary(&self, life: &Life) -> Itinerary {
@@ -75,6 +81,8 @@ impl<'a> Present<'a> {
     /// the tier history of each.
     pub fn place(&self, facts: &ObjectFacts<'_>, lives: &mut [Life], from_s: u64) -> Vec<Course> {
         let listed_s = self.log.classes.listed_s.unwrap_or(self.log.classes.written_last_s);
+        self.complete_first(facts, lives, listed_s);
+
         let listed = lives.iter().rposition(|life| life.created_s <= listed_s);
         let listed = listed.unwrap_or(lives.len().saturating_sub(1));
         let place = |(version, life): (usize, &mut Life)| {
@@ -93,6 +101,52 @@ impl<'a> Present<'a> {
             course
         };
         lives.iter_mut().enumerate().map(place).collect()
+    }
+
+    /// Infers what the log cannot show of a version from before it: its age, and since when it is idle.
+    fn complete_first(&self, facts: &ObjectFacts<'_>, lives: &mut [Life], listed_s: u64) {
+        let first_s = self.log.first_s;
+        let next_s = lives.get(1).map(|next| next.from_s);
+        let Some(life) = lives.first_mut().filter(|life| !life.is_new) else { return };
+
+        let is_undated = life.created_s == first_s && facts.class.is_none();
+        if is_undated && let Some(created_s) = self.inferred_upload_s(facts, life, next_s) {
+            life.created_s = created_s;
+            life.idle_since_s = created_s;
+        }
+
+        // A longer log has the reads that explain the access tier.
+        let idle_since_s = idle_since_s(life.created_s, listed_s, facts.idle_days_max);
+        if next_s.is_none() && idle_since_s < first_s {
+            life.idle_since_s = life.idle_since_s.max(idle_since_s);
+        }
+    }
+
+    /// When an undated version was written, by what the current rules did or did not do to it during the log. `next_s`
+    /// is when the next version begins.
+    fn inferred_upload_s(
+        &self,
+        facts: &ObjectFacts<'_>,
+        life: &Life,
+        next_s: Option<u64>,
+    ) -> Option<u64> {
+        let stats = &self.log.stats;
+        let rules = &self.rules[facts.bucket as usize];
+        let before = |at_s: u64, days: u32| at_s.checked_sub(u64::from(days) * DAY_S + DAY_S / 2);
+
+        let is_deleted = life.has_ended && next_s != Some(life.until_s);
+        let expires_days = rules.expires_days(facts.key, life.size_bytes);
+        let expires_days = expires_days.filter(|_| is_deleted && stats.expirations > 0);
+        let by_expiration = expires_days.and_then(|days| before(life.until_s, days));
+
+        // A transition that was overdue, and is not in the log, came before it.
+        let transitions = rules.transitions(self.book, facts.key, life.size_bytes);
+        let is_overdue = |days: &u32| due_s(life.created_s, *days) + RULES_LATE_S < life.until_s;
+        let overdue_days = transitions.iter().map(|transition| transition.days).rfind(is_overdue);
+        let overdue_days = overdue_days.filter(|_| stats.transitions > 0 && facts.moves.is_empty());
+        let by_transition = overdue_days.and_then(|days| before(life.created_s, days + 1));
+
+        by_expiration.or(by_transition).filter(|at_s| *at_s < life.created_s)
     }
 
     /// Applies expiration rules, whose deletions most logs omit. A version lives at least until its last read or

@@ -38,6 +38,9 @@ pub struct Noncurrent<'a> {
 
 #[derive(Debug, Default)]
 struct Observed {
+    /// The bytes of the dated versions, and the time for which each byte was current.
+    dated_bytes: u128,
+    current_byte_seconds: u128,
     /// The longest time for which a listed version had been noncurrent.
     oldest_s: u64,
     /// The bytes that are missing from an inventory although no known rule expires them, and the shortest time for
@@ -82,6 +85,16 @@ impl<'a> Retention<'a> {
                 rules,
             };
 
+            if !known.is_undated {
+                let observed = self.buckets.entry(key.bucket).or_default();
+                let bytes = u128::from(version.size_bytes);
+                let byte_seconds = bytes * u128::from(noncurrent_s - known.written_s);
+
+                observed.dated_bytes += bytes;
+                observed.current_byte_seconds =
+                    observed.current_byte_seconds.saturating_add(byte_seconds);
+            }
+
             let is_dated = !known.is_undated || known.has_accesses;
             if is_dated && known.deleted_s.is_none() {
                 self.observe_version(version);
@@ -111,6 +124,12 @@ impl<'a> Retention<'a> {
                 *observed.listed_bytes_by_days.entry(age_s / DAY_S).or_default() += bytes;
             }
         }
+    }
+
+    /// How long the average version of a bucket was current before it was replaced.
+    pub fn usual_current_s(&self, bucket: u32) -> u64 {
+        let Some(observed) = self.buckets.get(&bucket) else { return 0 };
+        observed.current_byte_seconds.checked_div(observed.dated_bytes).unwrap_or(0) as u64
     }
 
     /// The buckets in which something other than the known rules deletes versions, each with the days after which it

@@ -75,8 +75,8 @@ impl Replay<'_> {
             (0..versions.len()).filter(|index| versions[*index].has_accesses).peekable();
 
         for (life, course) in current.lives.iter().zip(current.courses) {
-            while accessed.next_if(|index| versions[*index].written_s < life.created_s).is_some() {}
-            let index = accessed.next_if(|index| versions[*index].written_s == life.created_s);
+            while accessed.next_if(|index| versions[*index].written_s < life.from_s).is_some() {}
+            let index = accessed.next_if(|index| versions[*index].written_s == life.from_s);
             index.inspect(|index| is_linked[*index] = true);
 
             let known = index.map(|index| &versions[index]);
@@ -172,18 +172,26 @@ impl Replay<'_> {
         let rules = &self.present.rules[bucket as usize];
         let mut times = VersionTimes { created_s: known.written_s, noncurrent_s, newer_s };
 
-        // If the log has nothing but its deletion, the rule that deleted it tells its age.
-        if known.is_undated
-            && let Some(deleted_s) = known.deleted_s
-            && let Some(days) = rules.noncurrent_expiry_days(&key.key, size_bytes)
-        {
-            times.noncurrent_s = deleted_s.saturating_sub(u64::from(days) * DAY_S + DAY_S / 2);
-            times.created_s = times.created_s.min(times.noncurrent_s);
+        // If the log has nothing but its deletion, the rule that deleted it and the other versions tell its age.
+        if let Some(deleted_s) = known.deleted_s.filter(|_| known.is_undated) {
+            if let Some(days) = rules.noncurrent_expiry_days(&key.key, size_bytes) {
+                times.noncurrent_s = deleted_s.saturating_sub(u64::from(days) * DAY_S + DAY_S / 2);
+            }
+
+            let usual_s = times.noncurrent_s.saturating_sub(self.retention.usual_current_s(bucket));
+            times.created_s = times.created_s.min(usual_s);
         }
 
         let key = key.key.as_str();
         let version = Noncurrent { bucket, key, size_bytes, times, known: Some(known), rules };
-        let facts = ObjectFacts { bucket, key, class: None, moves: Vec::new(), renewals: &[] };
+        let facts = ObjectFacts {
+            bucket,
+            key,
+            class: None,
+            idle_days_max: None,
+            moves: Vec::new(),
+            renewals: &[],
+        };
 
         let mut life = self.unread_life(size_bytes, times.created_s);
         if let Some(listed) = known.listed {

@@ -74,7 +74,7 @@ pub fn about_options(inputs: Inputs<'_>, options: &[HostingOption]) -> Vec<Strin
         );
         notes.push(match advice.change.versions_days {
             Some(kept_days) => format!(
-                "Every option except {} expires noncurrent versions after {}.",
+                "Every option except {} expires noncurrent versions after {}, unless a current rule keeps selected ones for longer.",
                 option::STAY,
                 days(kept_days.into())
             ),

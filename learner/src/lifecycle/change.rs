@@ -104,10 +104,37 @@ impl Change {
         self.dropped.iter().map(|place| self.present.rules[*place].name.as_str())
     }
 
-    /// After how many days a new rule deletes a bucket's noncurrent versions. None: none is needed.
+    /// After how many days a new rule deletes a bucket's noncurrent versions. None: it gets no such rule.
     pub fn new_versions_days(&self, bucket: &str) -> Option<u32> {
-        let present = self.present.versions_days(bucket);
-        self.versions_days.filter(|days| present.is_none_or(|present| present > *days))
+        self.versions_days.filter(|days| self.present.takes_expiration(bucket, *days))
+    }
+
+    /// Says which current rules an expiration of noncurrent versions after `days` overrides. None: it overrides none.
+    pub fn overridden_in_words(&self, days: u32) -> Option<String> {
+        let buckets =
+            self.buckets.iter().filter(|bucket| self.present.takes_expiration(bucket, days));
+        let rules = buckets.flat_map(|bucket| self.present.longer_retentions(bucket, days));
+
+        let names = names_in_words(rules.map(|rule| rule.name))?;
+        Some(format!("the new expiration deletes noncurrent versions earlier than {names}"))
+    }
+
+    /// What `--keep-versions` does not do, or does beyond the obvious.
+    pub fn warnings(&self) -> Vec<String> {
+        let Some(days) = self.versions_days else { return Vec::new() };
+        let rules =
+            self.buckets.iter().flat_map(|bucket| self.present.longer_retentions(bucket, days));
+
+        let protecting =
+            names_in_words(rules.filter(|rule| rule.is_selective).map(|rule| rule.name));
+        let omitted = protecting.map(|names| {
+            format!(
+                "--keep-versions adds no expiration to a bucket with {names}, because it would also \
+                 delete the versions that are kept there for longer: add expirations for the other \
+                 prefixes by hand"
+            )
+        });
+        omitted.into_iter().chain(self.overridden_in_words(days)).collect()
     }
 
     pub fn needs_uploads_rule(&self, bucket: &str) -> bool {
@@ -124,4 +151,12 @@ impl Change {
             names.find(|name| taken.insert(name.clone())).unwrap_or_default()
         }
     }
+}
+
+/// For example `the rules "a", "b"`. None: there is no name.
+fn names_in_words<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
+    let names: BTreeSet<String> = names.map(|name| format!("{name:?}")).collect();
+    let noun = if names.len() == 1 { "rule" } else { "rules" };
+
+    (!names.is_empty()).then(|| format!("the {noun} {}", Vec::from_iter(names).join(", ")))
 }

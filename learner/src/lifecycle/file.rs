@@ -50,8 +50,16 @@ pub struct FileRule {
     /// After how many days it deletes all noncurrent versions, and aborts all incomplete uploads.
     pub versions_days: Option<u32>,
     pub uploads_days: Option<u32>,
-    /// Whether it deletes noncurrent versions that only their tags select.
-    pub expires_tagged_versions: bool,
+    /// After how many days it deletes the noncurrent versions that their tags select.
+    pub tagged_versions_days: Option<u32>,
+}
+
+/// A current rule that keeps noncurrent versions for longer than a new one.
+#[derive(Clone, Copy, Debug)]
+pub struct LongerRetention<'a> {
+    pub name: &'a str,
+    /// Whether it keeps only some, by a filter or by their number.
+    pub is_selective: bool,
 }
 
 impl LifecycleFile {
@@ -129,6 +137,33 @@ impl LifecycleFile {
     /// After how many days a bucket's noncurrent versions are deleted.
     pub fn versions_days(&self, bucket: &str) -> Option<u32> {
         self.configuration(bucket).filter_map(|(_, rule)| rule.versions_days).min()
+    }
+
+    /// The rules of a bucket that keep noncurrent versions which an expiration of all after `days` would delete. Of
+    /// overlapping expirations, the earliest applies.
+    pub fn longer_retentions(
+        &self,
+        bucket: &str,
+        days: u32,
+    ) -> impl Iterator<Item = LongerRetention<'_>> {
+        self.configuration(bucket).filter_map(move |(_, rule)| {
+            let parts = rule.noncurrent_parts.iter().filter(|(name, _)| is_meant(name, bucket));
+            let longer = parts.map(|(_, part)| part).filter(|part| {
+                part.rule.expires_days.is_some_and(|own| own > days || part.newer_versions > 0)
+            });
+            let is_selective = longer.map(|part| part.newer_versions > 0 || part.rule.has_filter());
+
+            let by_tags = rule.tagged_versions_days.filter(|own| *own > days).map(|_| true);
+            let is_selective = is_selective.chain(by_tags).max()?;
+            Some(LongerRetention { name: &rule.name, is_selective })
+        })
+    }
+
+    /// Whether an expiration of all noncurrent versions after `days` may be added to a bucket's rules. A rule for
+    /// selected versions protects those, and no provider can exempt them from another rule.
+    pub fn takes_expiration(&self, bucket: &str, days: u32) -> bool {
+        let is_needed = self.versions_days(bucket).is_none_or(|present| present > days);
+        is_needed && !self.longer_retentions(bucket, days).any(|rule| rule.is_selective)
     }
 
     /// After how many days a bucket's incomplete uploads are aborted.

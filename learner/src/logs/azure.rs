@@ -16,7 +16,7 @@ use crate::logs::duplicates::RequestId;
 use crate::logs::json::LogRecord;
 use crate::logs::json::fields::{Count, or_nothing, text};
 use crate::logs::requests::ParsedRequest;
-use crate::logs::versions::evidence::VersionId;
+use crate::logs::version_id::VersionId;
 use crate::logs::{keys, times};
 
 #[derive(Debug, Default, Deserialize)]

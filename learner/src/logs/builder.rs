@@ -411,7 +411,8 @@ impl Listings for LogBuilder {
 
     fn add_current(&mut self, listing: Listing<'_>) {
         let Listing { bucket, key, size_bytes, written_s, class, moved_s, .. } = listing;
-        let number = class.and_then(|name| self.classes.number(name));
+        let number =
+            class.and_then(|name| self.classes.number_in_access_tier(name, listing.idle_days_max));
         if let Some(name) = class.filter(|_| !self.classes.is_known(number)) {
             self.stats.unknown_classes += 1;
             self.stats.first_unknown_class.get_or_insert_with(|| excerpt(name));

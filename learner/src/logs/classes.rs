@@ -65,12 +65,18 @@ struct ClassName {
     name: String,
     /// Whether AWS or a built-in price book has it.
     is_known: bool,
+    /// Each access tier of Intelligent-Tiering has an entry of its own, so that objects need no further field.
+    idle_days_max: Option<u64>,
 }
 
 impl StorageClasses {
     /// The class of an object, as an inventory lists it.
     pub fn listed(&self, object: u32) -> Option<&str> {
-        self.name(self.of_objects.get(object as usize).copied().flatten())
+        self.name(self.number_of(object))
+    }
+
+    pub(super) fn number_of(&self, object: u32) -> ClassNumber {
+        self.of_objects.get(object as usize).copied().flatten()
     }
 
     /// The changes of an object's class that the log or an inventory shows, with their times.
@@ -135,6 +141,10 @@ impl StorageClasses {
         self.entry(class).map(|entry| entry.name.as_str())
     }
 
+    pub(super) fn idle_days_max(&self, class: ClassNumber) -> Option<u64> {
+        self.entry(class)?.idle_days_max
+    }
+
     fn entry(&self, class: ClassNumber) -> Option<&ClassName> {
         self.names.get(usize::from(class?.get()) - 1)
     }
@@ -142,13 +152,24 @@ impl StorageClasses {
     /// The number of a class by its name. None: there are more than 255 names already, so that the
     /// column cannot be one of storage classes.
     pub fn number(&mut self, written: &str) -> ClassNumber {
-        let is_written = |entry: &ClassName| entry.name.eq_ignore_ascii_case(written);
+        self.number_in_access_tier(written, None)
+    }
+
+    /// The same for an object that has been idle for less than some days.
+    pub(super) fn number_in_access_tier(
+        &mut self,
+        written: &str,
+        idle_days_max: Option<u64>,
+    ) -> ClassNumber {
+        let is_written = |entry: &ClassName| {
+            entry.name.eq_ignore_ascii_case(written) && entry.idle_days_max == idle_days_max
+        };
         let place = self.names.iter().position(is_written).unwrap_or(self.names.len());
         let number = u8::try_from(place + 1).ok().and_then(NonZeroU8::new)?;
         if place == self.names.len() {
             let known = known_name(written);
             let name = known.clone().unwrap_or_else(|| written.to_owned());
-            self.names.push(ClassName { name, is_known: known.is_some() });
+            self.names.push(ClassName { name, is_known: known.is_some(), idle_days_max });
         }
         Some(number)
     }

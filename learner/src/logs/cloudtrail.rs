@@ -20,7 +20,7 @@ use crate::logs::json::LogRecord;
 use crate::logs::keys::{self, Plus};
 use crate::logs::requests::{self, ParsedRequest, ParsedUpload, RequestKind};
 use crate::logs::times;
-use crate::logs::versions::evidence::VersionId;
+use crate::logs::version_id::VersionId;
 
 /// What an event does to an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

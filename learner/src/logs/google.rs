@@ -17,7 +17,7 @@ use crate::logs::keys::{self, Plus};
 use crate::logs::numbers::{self, NumberFormat};
 use crate::logs::requests::{ParsedRequest, RequestKind};
 use crate::logs::tables::{self, Header};
-use crate::logs::versions::evidence::VersionId;
+use crate::logs::version_id::VersionId;
 
 /// In small letters, as tables are recognized by them.
 pub const COLUMNS_NEEDED: [&str; 8] = [
@@ -103,6 +103,8 @@ fn take_row(
     if let Some((bytes, client)) = sent_bytes.zip(client.parse().ok()) {
         log.count_sent(bytes, Some(client));
     }
+    log.stats.expirations += u64::from(effect == RequestEffect::Delete && agent == RULES_AGENT);
+
     let found = ParsedAccess {
         at_s: number(time)?.ok_or("it has no time")? / 1_000_000,
         bucket,

@@ -1,8 +1,10 @@
 //! The format-independent row of an inventory, and the trait through which inventory readers deliver such rows.
 
+use vaultaire_proto::prices::calendar::DAY_S;
+
 use crate::error::Error;
 use crate::logs::inventory_stats::InventoryStats;
-use crate::logs::versions::evidence::VersionId;
+use crate::logs::version_id::VersionId;
 
 /// The bucket name for a listing that has none, unless the caller supplies one.
 pub const UNNAMED_BUCKET: &str = "BUCKET";
@@ -21,6 +23,8 @@ pub struct Listing<'a> {
     pub class: Option<&'a str>,
     /// When it moved into that class. Azure and Google report it.
     pub moved_s: Option<u64>,
+    /// In Intelligent-Tiering, its access tier shows that it has been idle for less than this.
+    pub idle_days_max: Option<u64>,
     /// None: the inventory lists only current versions.
     pub version: Option<VersionFields>,
 }
@@ -34,8 +38,6 @@ pub struct VersionFields {
     /// When it became noncurrent. Azure and Google report it.
     pub noncurrent_s: Option<u64>,
     pub locked_until_s: Option<u64>,
-    /// In Intelligent-Tiering, its access tier shows that it has been idle for less than this.
-    pub idle_days_max: Option<u64>,
 }
 
 impl VersionFields {
@@ -44,6 +46,15 @@ impl VersionFields {
         let id = VersionId::of(text);
         Self { id, proves_versioning: id.is_some(), ..Self::default() }
     }
+}
+
+/// Since when a listed version has not been read, if no log shows its reads.
+pub fn idle_since_s(written_s: u64, listed_s: u64, idle_days_max: Option<u64>) -> u64 {
+    let age_s = listed_s.saturating_sub(written_s);
+    let idle_max_s = idle_days_max.map(|days| days * DAY_S).filter(|max_s| *max_s <= age_s);
+
+    // Two thirds lie within the access tier, whether it ends after 30 or after 90 days.
+    idle_max_s.map_or(written_s, |max_s| listed_s - max_s * 2 / 3)
 }
 
 /// Takes the rows one by one, so that no reader has to hold them.

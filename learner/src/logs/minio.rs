@@ -15,7 +15,7 @@ use crate::logs::json::LogRecord;
 use crate::logs::json::fields::{Count, or_default, or_nothing, text};
 use crate::logs::requests::ParsedRequest;
 use crate::logs::times;
-use crate::logs::versions::evidence::VersionId;
+use crate::logs::version_id::VersionId;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]

@@ -36,6 +36,9 @@ pub struct ReadStats {
     /// Moves by the provider's lifecycle rules. They count towards the current bill; simulated policies make their
     /// own moves.
     pub transitions: u64,
+    /// Deletions of current objects by those rules.
+    #[serde(skip)]
+    pub expirations: u64,
     /// Requests that delete objects without naming them.
     pub keyless: u64,
     /// Deletions of a version ID that no upload or inventory has, and that could have meant another version of the key.

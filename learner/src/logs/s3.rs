@@ -27,7 +27,7 @@ use crate::logs::input::{Input, PROGRESS_LINES};
 use crate::logs::lines::{Line, next};
 use crate::logs::requests::{ParsedRequest, ParsedUpload, RequestKind};
 use crate::logs::s3::operations::{RequestEffect, effect};
-use crate::logs::versions::evidence::VersionId;
+use crate::logs::version_id::VersionId;
 use crate::logs::{keys, times};
 
 /// The relevant fields of a line.
@@ -151,6 +151,10 @@ fn add_deletion(
 
     // The lines of a batch deletion have no URI.
     let has_uri = request.uri.contains(&b' ');
+
+    let expires_current = request.operation == "S3.EXPIRE.OBJECT" && logged.is_none();
+    log.stats.expirations +=
+        u64::from(expires_current || request.operation == "S3.CREATE.DELETEMARKER");
 
     match request.operation {
         // The ID may be that of the marker, or of the version that it hides.

@@ -1,4 +1,4 @@
-//! A versioned S3 bucket whose whole history is known, and the logs and inventories that AWS would write of it.
+//! An S3 bucket whose whole history is known, and the logs and inventories that AWS would write of it.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::fmt::Write as _;
@@ -42,6 +42,7 @@ pub struct Version {
 #[derive(Clone, Debug)]
 pub struct Inputs {
     pub days: u32,
+    pub is_versioned: bool,
     pub has_upload_ids: bool,
     pub has_lifecycle_lines: bool,
     /// The days of the inventories.
@@ -54,6 +55,7 @@ impl Inputs {
     pub fn of_days(days: u32) -> Self {
         Self {
             days,
+            is_versioned: true,
             has_upload_ids: true,
             has_lifecycle_lines: true,
             inventories: vec![days],
@@ -70,7 +72,7 @@ impl Inputs {
         };
 
         let manifests = self.inventories.iter().map(|day| {
-            write(format!("{day}.csv"), inventory(versions, f64::from(*day)));
+            write(format!("{day}.csv"), inventory(versions, f64::from(*day), self.is_versioned));
             let manifest = json!({
                 "sourceBucket": "b",
                 "creationTimestamp": (seconds(f64::from(*day)) * 1_000).to_string(),
@@ -97,7 +99,8 @@ impl Inputs {
         }
 
         for (number, version) in versions.iter().enumerate() {
-            log += &self.lines(version, &format!("v{number}"), &period);
+            let id = if self.is_versioned { format!("v{number}") } else { "-".to_owned() };
+            log += &self.lines(version, &id, &period);
         }
         log
     }
@@ -159,7 +162,7 @@ pub fn storage_dollars(versions: &[Version], days: u32) -> f64 {
     quarters.map(of_day).sum::<f64>() / f64::from(days * 4)
 }
 
-fn inventory(versions: &[Version], day: f64) -> String {
+fn inventory(versions: &[Version], day: f64, is_versioned: bool) -> String {
     let mut rows = String::new();
 
     for (number, version) in versions.iter().enumerate().filter(|(_, one)| one.exists_on(day)) {
@@ -167,10 +170,11 @@ fn inventory(versions: &[Version], day: f64) -> String {
         let hidden = version.hidden.filter(|hidden| *hidden <= day);
         let is_latest = hidden.is_none() && version.replaced.is_none_or(|replaced| replaced > day);
 
+        let id = if is_versioned { format!("v{number}") } else { String::new() };
         let written = iso(version.written);
         let class = version.class_on(day);
         let locked_until = version.locked_until.map(iso).unwrap_or_default();
-        writeln!(rows, "b,{key},v{number},{is_latest},false,{size_bytes},{written},{class},{locked_until},{access_tier}").unwrap();
+        writeln!(rows, "b,{key},{id},{is_latest},false,{size_bytes},{written},{class},{locked_until},{access_tier}").unwrap();
 
         if let Some(hidden) = hidden {
             writeln!(rows, "b,{key},m{number},true,true,,{},,,", iso(hidden)).unwrap();

@@ -152,6 +152,7 @@ impl Setup<'_> {
             }
         }
 
+        change.buckets = buckets;
         if !commands.is_empty() {
             self.step(&apply_instruction(&change), commands);
         }
@@ -182,6 +183,11 @@ impl Setup<'_> {
 fn apply_instruction(change: &Change) -> String {
     let mut instruction =
         "Apply the lifecycle rules. They keep the current expirations.".to_owned();
+
+    let overridden = change.versions_days.and_then(|days| change.overridden_in_words(days));
+    if let Some(overridden) = overridden {
+        instruction += &format!(" However, {overridden}, which cannot be undone.");
+    }
 
     let dropped: Vec<String> = change.dropped_names().map(|name| format!("{name:?}")).collect();
     if !dropped.is_empty() {

@@ -1,6 +1,7 @@
 //! Tests of versioned buckets, against the real costs of buckets whose whole history is known.
 
 use std::num::NonZeroUsize;
+use std::slice;
 
 use serde_json::{Value, json};
 use vaultaire_proto::prices::books;
@@ -366,4 +367,110 @@ fn the_result_depends_neither_on_memory_nor_on_threads() {
     };
 
     assert_eq!(result(1 << 20, 1, false), result(7, 3, true));
+}
+
+fn moving_after(days: u32) -> Value {
+    rule(json!({ "Transitions": [{ "Days": days, "StorageClass": "GLACIER_IR" }] }))
+}
+
+/// Backups move to `GLACIER_IR` after some days, and are deleted after others.
+fn cold_backups(days: u32, moved_days: f64, deleted_days: f64) -> Vec<Version> {
+    daily(days, |written| Version {
+        key: format!("backups/{written}"),
+        moved: Some(written + moved_days + 0.5),
+        deleted: Some(written + deleted_days + 0.5),
+        ..Version::default()
+    })
+}
+
+#[test]
+fn objects_that_expire_during_the_log_are_in_the_class_of_their_age() {
+    let rules = [moving_after(30), rule(json!({ "Expiration": { "Days": 180 } }))];
+
+    for days in [30, 120] {
+        let inputs = Inputs { is_versioned: false, ..Inputs::of_days(days) };
+        assert_real_storage(&cold_backups(days, 30.0, 180.0), &inputs, &rules);
+    }
+}
+
+#[test]
+fn a_good_rule_is_not_replaced_for_reads_that_the_log_lacks() {
+    for (moved_days, deleted_days) in [(30, 180), (0, 91)] {
+        let rules =
+            [moving_after(moved_days), rule(json!({ "Expiration": { "Days": deleted_days } }))];
+        let versions = cold_backups(30, moved_days.into(), deleted_days.into());
+        let inputs = Inputs { is_versioned: false, ..Inputs::of_days(30) };
+
+        assert_eq!(simulate(&versions, &inputs, &rules).advice.dropped_rules, [""; 0]);
+    }
+}
+
+#[test]
+fn a_rule_that_pays_through_noncurrent_versions_is_kept() {
+    let mut versions = cold_backups(90, 0.0, 97.0);
+    versions.iter_mut().for_each(|version| version.hidden = Some(version.written + 7.5));
+
+    let rules = [moving_after(0), rule(json!({ "Expiration": { "Days": 7 } })), expiring_after(90)];
+    assert_real_storage(&versions, &Inputs::of_days(90), &rules);
+    assert_eq!(simulate(&versions, &Inputs::of_days(90), &rules).advice.dropped_rules, [""; 0]);
+}
+
+#[test]
+fn a_new_expiration_overrides_no_rule_that_keeps_selected_versions() {
+    let mut by_prefix = expiring_after(2_555);
+    by_prefix["Filter"] = json!({ "Prefix": "contracts/" });
+    let mut by_tag = expiring_after(2_555);
+    by_tag["Filter"] = json!({ "Tag": { "Key": "kind", "Value": "contract" } });
+    let mut by_number = expiring_after(7);
+    by_number["NoncurrentVersionExpiration"]["NewerNoncurrentVersions"] = 100.into();
+
+    let versions = old_versions("", "");
+    let expiring = |present: &Value| {
+        let options = Options { versions_days: Some(30), ..options(slice::from_ref(present)) };
+        Simulation::of_log(Inputs::of_days(10).read(&versions), options)
+    };
+
+    for present in [by_prefix, by_tag, by_number] {
+        let simulation = expiring(&present);
+        assert!(!simulation.advice.rules_json().unwrap().contains("former versions"), "{present}");
+        assert!(simulation.advice.warnings().concat().contains("adds no expiration"), "{present}");
+
+        assert_eq!(expiration(&simulation), None);
+        assert_eq!(expiration(&simulate(&versions, &Inputs::of_days(10), &[present])), None);
+    }
+
+    // The option shortens a rule for the whole bucket, and says so.
+    let simulation = expiring(&expiring_after(2_555));
+    assert!(simulation.advice.rules_json().unwrap().contains("former versions"));
+    assert!(simulation.advice.warnings().concat().contains("earlier than the rule \"present\""));
+    assert!(
+        simulation.setup(&outside(), option::LIFECYCLE_RULES)[setup::STEPS_FILE]
+            .contains("However")
+    );
+}
+
+#[test]
+fn an_expiration_saves_nothing_within_a_minimum_storage_duration() {
+    let mut versions = dumps(10, 100.0);
+    versions.iter_mut().for_each(|version| version.moved = Some(version.written + 2.5));
+    let moving = rule(json!({
+        "NoncurrentVersionTransitions": [{ "NoncurrentDays": 1, "StorageClass": "GLACIER_IR" }],
+    }));
+
+    // Of the 70 versions beyond 30 days, about ten have been in the class for its 90 days.
+    let options = Options { versions_days: Some(30), ..options(&[moving, expiring_after(100)]) };
+    let simulation = Simulation::of_log(Inputs::of_days(10).read(&versions), options);
+    let expirable = simulation.advice.noncurrent_versions.expirable;
+    assert!((6..=10).contains(&expirable.versions), "{expirable:?}");
+}
+
+#[test]
+fn the_access_tier_of_a_current_object_corrects_a_short_log() {
+    let versions = &old_versions("INTELLIGENT_TIERING", "FREQUENT")[200..];
+
+    for (days, price) in [(10, 0.023), (120, 0.004)] {
+        let inputs = Inputs { is_versioned: false, ..Inputs::of_days(days) };
+        let hosting = simulate(versions, &inputs, &[]).compare(&outside());
+        assert_near(storage(&hosting, option::STAY), TB_GIB * price, days);
+    }
 }

@@ -57,10 +57,9 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     }
     let expiration = found.noncurrent_version_expiration;
     if filter.tag.is_some() || !filter.tags.is_empty() {
-        rule.expires_tagged_versions = expiration.days.is_some();
-        let acts = acts
-            || rule.expires_tagged_versions
-            || !found.noncurrent_version_transitions.is_empty();
+        rule.tagged_versions_days = expiration.days;
+        let acts =
+            acts || expiration.days.is_some() || !found.noncurrent_version_transitions.is_empty();
         rule.unpriced
             .extend(acts.then(|| "is for objects with tags, which logs do not show".to_owned()));
         return Ok(rule);

@@ -2,7 +2,8 @@
 //! deletion without one only hides the key in a versioned bucket.
 
 use crate::logs::builder::{LogBuilder, ParsedAccess, Place};
-use crate::logs::versions::evidence::{Evidence, KeyId, Source, VersionAction, VersionId};
+use crate::logs::version_id::VersionId;
+use crate::logs::versions::evidence::{Evidence, KeyId, Source, VersionAction};
 
 /// What a line says about a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -219,7 +219,21 @@ impl<'a> Columns<'a> {
         let version = self.version(row).map(|fields| VersionFields { locked_until_s, ..fields });
         let (bucket, key) = self.name(row)?;
         let class = self.class(row);
-        let listing = Listing { bucket, key: &key, size_bytes, written_s, class, moved_s, version };
+        let idle_days_max = match self.text(row, Field::AccessTier) {
+            "FREQUENT" => Some(30),
+            "INFREQUENT" => Some(90),
+            _ => None,
+        };
+        let listing = Listing {
+            bucket,
+            key: &key,
+            size_bytes,
+            written_s,
+            class,
+            moved_s,
+            idle_days_max,
+            version,
+        };
 
         if let Some(until_s) = locked_until_s {
             let stats = log.stats();
@@ -255,6 +269,7 @@ impl<'a> Columns<'a> {
                 written_s,
                 class: None,
                 moved_s: None,
+                idle_days_max: None,
                 version,
             });
         }
@@ -270,16 +285,10 @@ impl<'a> Columns<'a> {
             "" | "0" => None,
             text => self.deleted.read(text).ok().filter(|at_s| *at_s <= TIME_MAX_S),
         };
-        let idle_days_max = match self.text(row, Field::AccessTier) {
-            "FREQUENT" => Some(30),
-            "INFREQUENT" => Some(90),
-            _ => None,
-        };
 
         Some(VersionFields {
             proves_versioning: fields.proves_versioning && self.wording != Provider::Google,
             noncurrent_s,
-            idle_days_max,
             ..fields
         })
     }

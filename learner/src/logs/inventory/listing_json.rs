@@ -234,7 +234,16 @@ impl Entry {
         }
         let class = Some(self.class.as_str()).filter(|name| !name.is_empty());
         let version = self.is_latest.map(|_| VersionFields::with_id(&self.version));
-        Ok(Listing { bucket, key, size_bytes, written_s, class, moved_s: None, version })
+        Ok(Listing {
+            bucket,
+            key,
+            size_bytes,
+            written_s,
+            class,
+            moved_s: None,
+            idle_days_max: None,
+            version,
+        })
     }
 }
 

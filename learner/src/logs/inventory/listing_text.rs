@@ -67,6 +67,7 @@ pub fn read(input: Input, bucket: &str, log: &mut dyn Listings) -> Result<(), Er
                     written_s,
                     class,
                     moved_s,
+                    idle_days_max: None,
                     version: None,
                 });
                 tally.count_row(log);

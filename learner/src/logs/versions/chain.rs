@@ -6,8 +6,9 @@ use std::collections::{BTreeSet, HashMap};
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::logs::access::{Access, LoggedOperation};
+use crate::logs::version_id::VersionId;
 use crate::logs::versions::LAG_S;
-use crate::logs::versions::evidence::{RowKind, VersionId};
+use crate::logs::versions::evidence::RowKind;
 use crate::logs::versions::history::KnownVersion;
 use crate::logs::versions::link::{Link, LogTimes};
 

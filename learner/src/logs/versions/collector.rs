@@ -101,7 +101,7 @@ impl VersionCollector {
             class: place.class,
             noncurrent_s: fields.noncurrent_s,
             locked_until_s: fields.locked_until_s.map(|until_s| until_s.min(TIME_MAX_S)),
-            idle_days_max: fields.idle_days_max,
+            idle_days_max: listing.idle_days_max,
             key: if needs_key { listing.key.into() } else { Box::default() },
         };
 

@@ -5,7 +5,8 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use crate::logs::access::{Access, LoggedOperation};
 use crate::logs::classes::ClassNumber;
-use crate::logs::versions::evidence::{VersionAction, VersionId};
+use crate::logs::version_id::VersionId;
+use crate::logs::versions::evidence::VersionAction;
 use crate::logs::versions::history::KnownVersion;
 use crate::logs::versions::link::{Link, LogTimes};
 

@@ -3,17 +3,12 @@
 use std::io::{self, Read};
 use std::num::{NonZeroU8, NonZeroU64};
 
-use xxhash_rust::xxh3::xxh3_64;
-
 use crate::logs::classes::ClassNumber;
+use crate::logs::version_id::VersionId;
 use crate::spill::fields::{
     invalid, read_number, read_optional, read_text, write_bytes, write_number, write_optional,
 };
 use crate::spill::{Record, read_array};
-
-/// The hash of a version ID.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct VersionId(NonZeroU64);
 
 /// What a logged request did to one version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,16 +63,6 @@ pub struct Row {
     pub idle_days_max: Option<u64>,
     /// Empty unless the version is noncurrent and the log lacks its key.
     pub key: Box<str>,
-}
-
-impl VersionId {
-    /// None: the text is a placeholder, or the ID of a version that was written without versioning.
-    pub fn of(text: impl AsRef<[u8]>) -> Option<Self> {
-        match text.as_ref() {
-            b"" | b"-" | b"null" => None,
-            text => NonZeroU64::new(xxh3_64(text)).map(Self),
-        }
-    }
 }
 
 impl Record for Evidence {

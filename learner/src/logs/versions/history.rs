@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::num::NonZeroU8;
 
-use vaultaire_proto::prices::calendar::DAY_S;
-
 use crate::error::Error;
 use crate::logs::classes::ClassNumber;
+use crate::logs::listings::idle_since_s;
 use crate::logs::versions::buckets::BucketVersions;
 use crate::spill::fields::{
     read_number, read_optional, read_text, write_bytes, write_number, write_optional,
@@ -91,15 +90,7 @@ impl KeyVersions {
 impl ListedVersion {
     /// Since when a version that was written at `written_s` has not been read, if no log shows its reads.
     pub fn idle_since_s(&self, written_s: u64) -> u64 {
-        let Some(idle_max_s) = self.idle_days_max.map(|days| days * DAY_S) else {
-            return written_s;
-        };
-
-        if self.at_s.saturating_sub(written_s) < idle_max_s {
-            return written_s;
-        }
-        // This lies within the access tier, whether it ends after 30 or after 90 days.
-        self.at_s - idle_max_s * 2 / 3
+        idle_since_s(written_s, self.at_s, self.idle_days_max)
     }
 }
 

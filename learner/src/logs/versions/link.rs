@@ -1,6 +1,7 @@
 //! One version or delete marker of a key, while its evidence is being joined.
 
-use crate::logs::versions::evidence::{RowKind, VersionId};
+use crate::logs::version_id::VersionId;
+use crate::logs::versions::evidence::RowKind;
 use crate::logs::versions::history::{KnownVersion, ListedVersion};
 
 /// A version or a delete marker.
