@@ -8,6 +8,7 @@ pub mod base;
 pub mod books;
 pub mod calendar;
 pub mod card;
+pub mod copying;
 pub mod egress;
 pub mod error;
 pub mod exact;

@@ -216,6 +216,9 @@ pub struct TierPrice {
     pub object_month: u64,
     pub billed_bytes_min: u64,
     pub put: u64,
+    /// What a multipart upload to a cloud backend adds: once, and for each part. Earlier releases send zero.
+    pub multipart_start: u64,
+    pub part: u64,
 }
 
 /// A version that is being replicated.

@@ -87,6 +87,46 @@ impl Transfer {
     }
 }
 
+/// Blobs that are copied: their stored bytes, and their uploads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Volume {
+    pub size_bytes: u64,
+    pub transfer: Transfer,
+}
+
+impl Volume {
+    pub fn of_blob(size_bytes: u64) -> Self {
+        Self { size_bytes, transfer: Transfer::of_blobs([size_bytes]) }
+    }
+
+    /// A version whose blobs are unknown counts as one blob.
+    pub fn of(version: &Version) -> Self {
+        let transfer = Transfer::of(version);
+        if transfer.is_unknown() {
+            return Self::of_blob(version.billed_bytes());
+        }
+        Self { size_bytes: version.billed_bytes(), transfer }
+    }
+
+    /// Blobs of which only the totals are known, so that each counts as one request.
+    pub fn of_totals(blobs: u64, size_bytes: u64) -> Self {
+        Self { size_bytes, transfer: Transfer { blobs, ..Transfer::default() } }
+    }
+
+    /// A disk takes each blob whole.
+    #[must_use]
+    pub fn on_disks(self) -> Self {
+        Self::of_totals(self.transfer.blobs, self.size_bytes)
+    }
+
+    pub fn add(&mut self, other: Self) {
+        self.size_bytes = self.size_bytes.saturating_add(other.size_bytes);
+        self.transfer.blobs += other.transfer.blobs;
+        self.transfer.multipart_blobs += other.transfer.multipart_blobs;
+        self.transfer.parts += other.transfer.parts;
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -12,6 +12,7 @@ mod compression;
 mod comparing;
 mod configuration;
 mod console;
+mod copy_costs;
 mod credentials;
 mod demo;
 mod dev_regions;

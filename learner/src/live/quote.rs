@@ -1,7 +1,7 @@
 //! Quotes the cost of one object in each tier, for an operator's query. Plans use the same prices.
 
 use vaultaire_proto::prices::Book;
-use vaultaire_proto::prices::calendar::{DAY_S, MONTH_TICKS};
+use vaultaire_proto::prices::calendar::MONTH_TICKS;
 use vaultaire_proto::prices::exact::ExactAmount;
 use vaultaire_proto::transfer::Transfer;
 
@@ -29,9 +29,7 @@ pub fn quotes(
 ) -> Vec<Quote> {
     let cards = book.cards_of(size_bytes, transfer);
     let leaving = entered.map_or(ExactAmount::ZERO, |TierStep { at_s, tier }| {
-        let bound_until_s = at_s + u64::from(book.tiers[tier].min_duration_days) * DAY_S;
-        let rest = book.ticks(now_s.min(bound_until_s), bound_until_s);
-        cards[tier].storage().times(rest) + retrieved(&cards[tier], size_bytes)
+        book.early_deletion(&cards[tier], at_s, now_s) + retrieved(&cards[tier], size_bytes)
     });
     let nanos = |amount| {
         book.rounded(amount).and_then(|amount| i64::try_from(amount.0).ok()).unwrap_or(i64::MAX)

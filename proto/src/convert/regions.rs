@@ -205,7 +205,10 @@ record!(
 record!(RemoteBucket, "bucket of a region", { name, owner, site_epoch, acts_as_owner });
 record!(Replica, "replica", { key, entry, number, storage_class, is_new, source, key_id, revival, has_lock_history, erased_in });
 record!(RemoteRemoval, "removal in a region", { key, row, null, removal, bucket, mirrored });
-record!(TierPrice, "price of a tier", { tier, gibibyte_month, object_month, billed_bytes_min, put });
+record!(
+    TierPrice, "price of a tier",
+    { tier, gibibyte_month, object_month, billed_bytes_min, put, multipart_start, part }
+);
 record!(Verdict, "verdict", { is_wanted, refusal });
 record!(
     ProgressReport => region_call::Note, "note of a region", { shard, shards, receipt, recovery_points, sources },

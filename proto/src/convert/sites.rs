@@ -169,7 +169,10 @@ record!(DeletionPosition, "position among deletions", { shard, after });
 record!(DatedVersion, "dated version", { key, id }, renamed { modified: modified_ms });
 record!(
     BucketSurvey, "survey of a bucket",
-    { name, objects, size_bytes, egress_nano_usd, is_versioned, has_unordered_versions, is_linked }
+    {
+        name, objects, size_bytes, egress_nano_usd, reading_nano_usd, is_versioned, has_unordered_versions,
+        is_linked,
+    }
 );
 record!(
     SiteDirection, "direction between sites",

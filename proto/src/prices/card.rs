@@ -4,6 +4,7 @@
 use crate::id::form::{MEMBER_BYTES_MAX, MEMBER_OVERHEAD_BYTES, MEMBERS_MAX, PACK_BYTES_MAX};
 use crate::money::NanoUsd;
 use crate::prices::calendar::DAY_S;
+use crate::prices::copying::UploadPrices;
 use crate::prices::exact::ExactAmount;
 use crate::prices::{Book, Tier};
 use crate::transfer::Transfer;
@@ -70,6 +71,12 @@ impl Book {
         self.tiers.iter().map(|tier| self.card(tier, size_bytes)).collect()
     }
 
+    /// The rest of the minimum storage duration of an object that leaves its tier at `now_s`.
+    pub fn early_deletion(&self, card: &ObjectPrices, entered_s: u64, now_s: u64) -> ExactAmount {
+        let bound_until_s = entered_s + card.min_duration_s;
+        card.storage().times(self.ticks(now_s.min(bound_until_s), bound_until_s))
+    }
+
     /// A packed object pays its share of a full pack of objects of its size. Packing it takes one GET, and restoring
     /// it restores the whole pack.
     fn member_card(&self, tier: &Tier, size_bytes: u64) -> ObjectPrices {
@@ -98,12 +105,10 @@ impl Book {
         let all = |amount: ExactAmount| amount.times(blobs);
 
         // The transition fee of a class that tiers by itself applies only to the provider's lifecycle rules.
-        let write = if tier.native.is_some() { one.put } else { one.transition };
-        let part = self.once(tier.requests.part);
+        let blob = if tier.native.is_some() { tier.requests.put } else { tier.transition };
+        let upload = UploadPrices { blob, ..UploadPrices::of(tier.requests) }.total(transfer);
         // A node looks up each new blob before it deletes the former copy.
         let checks = all(one.get);
-        let starts = (one.get + part).times(transfer.multipart_blobs.into());
-        let parts = part.times(transfer.parts.into());
 
         let phases = one.phases.iter().map(|phase| Phase { storage: all(phase.storage), ..*phase });
         let restore = one.restore.map(|RestoreCard { retrieval, copy }| RestoreCard {
@@ -111,7 +116,7 @@ impl Book {
             copy: all(copy),
         });
         ObjectPrices {
-            transition: all(write) + starts + parts + checks,
+            transition: self.once(upload) + checks,
             exit: all(one.get),
             phases: phases.collect(),
             monitoring: all(one.monitoring),

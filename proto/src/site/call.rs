@@ -263,6 +263,8 @@ pub struct BucketSurvey {
     pub size_bytes: u64,
     /// The price of sending them to one site. None: the price book has none.
     pub egress_nano_usd: Option<u64>,
+    /// The price of reading them from their tiers. None: a tier has no price, or the site runs an earlier release.
+    pub reading_nano_usd: Option<u64>,
     pub is_versioned: bool,
     /// It has versions whose IDs do not tell their order at another site.
     pub has_unordered_versions: bool,

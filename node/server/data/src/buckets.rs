@@ -3,6 +3,7 @@
 
 pub mod export;
 pub mod object_pages;
+pub mod version_pages;
 
 use std::sync::Arc;
 

@@ -4,6 +4,7 @@
 //! after the moves.
 
 pub mod evacuees;
+mod plan;
 mod refills;
 pub mod stored;
 pub mod worker;
@@ -145,7 +146,7 @@ async fn plan(
     request: PlanEvacuationRequest,
 ) -> Result<PlanEvacuationResponse, Error> {
     let (from, to) = checked_tiers(ctx, &request.from, &request.to).await?;
-    let planned = evacuees::plan(ctx, (&from, &to), archives::speed(&request.speed)?).await?;
+    let planned = plan::make(ctx, (&from, &to), archives::speed(&request.speed)?).await?;
 
     Ok(PlanEvacuationResponse { refilled_by: refills::describe(ctx, &from).await?, ..planned })
 }

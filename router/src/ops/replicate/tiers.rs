@@ -10,6 +10,7 @@ use vaultaire_proto::id::form::MEMBER_BYTES_MAX;
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::policy::actions::PASS_ROLE;
+use vaultaire_proto::prices::copying::UploadPrices;
 use vaultaire_proto::prices::{Book, Tier};
 use vaultaire_proto::region::TierPrice;
 use vaultaire_proto::tier_prices::TierPrices;
@@ -38,7 +39,14 @@ pub async fn price(to: &Destination<'_>, class: &str) -> Result<TierPrice, Error
     };
     let prices = TierPrices::read(&*ctx.catalog, Consistency::Stale).await?;
     let known = prices.of(&tier).and_then(|class| of_copies(&class.book, class.tier(), copies));
-    Ok(TierPrice { tier, ..known.unwrap_or_default() })
+    let price = TierPrice { tier, ..known.unwrap_or_default() };
+
+    // A disk takes each blob whole.
+    let rows = queries::backends(&*ctx.catalog, Consistency::Stale).await?;
+    let is_of_disks = rows
+        .iter()
+        .any(|row| row.tier() == price.tier && row.node.is_some() && !row.state.is_gone());
+    Ok(if is_of_disks { TierPrice { multipart_start: 0, part: 0, ..price } } else { price })
 }
 
 fn of_copies(book: &Book, tier: &Tier, copies: usize) -> Option<TierPrice> {
@@ -49,12 +57,16 @@ fn of_copies(book: &Book, tier: &Tier, copies: usize) -> Option<TierPrice> {
     let beside = book.for_bytes(tier.storage, tier.overhead_bytes)
         + book.for_bytes(book.hot_tier().storage, tier.overhead_hot_bytes)
         + book.once(monitoring);
+    let upload = UploadPrices::of(tier.requests);
+
     Some(TierPrice {
         tier: String::new(),
         gibibyte_month: Some(all(book.for_bytes(tier.storage, 1 << 30))?),
         object_month: all(beside)?,
         billed_bytes_min: tier.billed_bytes_min,
-        put: all(book.once(tier.requests.put))?,
+        put: all(book.once(upload.blob))?,
+        multipart_start: all(book.once(upload.start))?,
+        part: all(book.once(upload.part))?,
     })
 }
 

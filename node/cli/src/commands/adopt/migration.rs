@@ -259,7 +259,7 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
                 .map_or("the source's data transfer fees".to_owned(), dollars);
             lines.push((
                 "costs",
-                format!("{transfer} if the objects leave their provider, plus retrieval fees for cold storage classes"),
+                format!("{transfer} if the objects leave their provider, plus retrieval fees for cold storage classes, and the fees of a cloud tier for uploading and reading back each object"),
             ));
         }
         _ => {}

@@ -7,14 +7,22 @@ use futures::future::join_all;
 use reqwest::header::{HeaderValue, RANGE};
 use serde::Serialize;
 use tokio::time::Instant;
+use vaultaire_cluster::error::Error;
 use vaultaire_learner::live::terms;
 use vaultaire_learner::stake::rounded;
 use vaultaire_planning::learning::adopted::store;
-use vaultaire_runtime::admin;
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::exact::ExactAmount;
+use vaultaire_proto::row::CopyPolicy;
+use vaultaire_proto::tier_prices::PriceClass;
+use vaultaire_proto::transfer::{PART_BYTES, Volume};
+use vaultaire_runtime::admin::{self, MigrationStage};
 use vaultaire_storage::source_bucket::SourceRequest;
 
 use super::inspection::BucketPlan;
+use super::session::Session;
 use super::source::BucketAtSource;
+use crate::client::Client;
 use crate::output::{bytes, dollars};
 
 const SMALL_READ_BYTES: u64 = 4 << 10;
@@ -23,9 +31,6 @@ const LARGE_READ_BYTES: u64 = 32 << 20;
 /// A move reads an object, and its tags.
 const REQUESTS_PER_VERSION: f64 = 2.0;
 
-/// Some price books count 10^9 bytes, which an estimate can ignore.
-const GIGABYTE: f64 = (1_u64 << 30) as f64;
-
 /// None: it is unknown.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Estimate {
@@ -33,23 +38,61 @@ pub struct Estimate {
     sampled_objects: u64,
     sampled_bytes: u64,
     transfer_nano_usd: Option<i64>,
+    upload_nano_usd: Option<i64>,
+    /// Requests, retrieval and egress for verifying the copies when the migration finishes.
+    read_back_nano_usd: Option<i64>,
     storage_month_nano_usd: Option<i64>,
 }
 
 impl Estimate {
-    pub async fn make(buckets: &[BucketPlan], tier: &admin::Tier) -> Self {
-        let size_bytes: u64 = buckets.iter().map(BucketPlan::remaining_bytes).sum();
-        let stored = size_bytes as f64 / GIGABYTE;
+    pub async fn make(
+        session: &Session,
+        buckets: &[BucketPlan],
+        tier: &admin::Tier,
+    ) -> Result<Self, Error> {
+        let book = session
+            .retry(async |client: Client| client.call(admin::GetPriceBookRequest {}).await)
+            .await?;
+        let book = Book::parse(&book.text).ok();
 
-        let mut estimate = Self {
-            transfer_nano_usd: buckets.iter().map(transfer_cost).sum(),
-            storage_month_nano_usd: tier
-                .storage_nano_usd
-                .map(|price| (price as f64 * stored) as i64),
-            ..Self::default()
-        };
+        let mut estimate =
+            Self { transfer_nano_usd: buckets.iter().map(transfer_cost).sum(), ..Self::default() };
+        if let Some(class) = PriceClass::find(book.as_ref(), &tier.price) {
+            estimate.price_destination(buckets, tier, &class);
+        }
+
+        let size_bytes = buckets.iter().map(BucketPlan::remaining_bytes).sum();
         estimate.seconds = estimate.measure(buckets, size_bytes).await;
-        estimate
+        Ok(estimate)
+    }
+
+    fn price_destination(
+        &mut self,
+        buckets: &[BucketPlan],
+        tier: &admin::Tier,
+        class: &PriceClass,
+    ) {
+        let mut moved = Volume::default();
+        let mut verified = Volume::default();
+        for plan in buckets.iter().filter(|plan| !plan.is_finished()) {
+            let totals = plan.inventory.as_ref().map(|listed| listed.totals).unwrap_or_default();
+            let indexed = plan.state.migration.as_ref();
+            let indexed = indexed.filter(|_| plan.state.stage() != MigrationStage::Indexing);
+            let versions = indexed.map_or(totals.versions, |migration| migration.originals);
+
+            moved.add(volume(versions, plan.remaining_bytes()));
+            // The final check also reads the objects that earlier runs have moved.
+            verified.add(volume(totals.versions, totals.size_bytes));
+        }
+
+        let book = &class.book;
+        let copies = CopyPolicy::default().count.min(tier.disks).max(1);
+        let upload = book.copy_fees(class.tier(), moved).upload.times(copies.into());
+        let storage = book.for_bytes(class.tier().storage, moved.size_bytes);
+
+        self.upload_nano_usd = rounded(book, upload).ok();
+        self.read_back_nano_usd = rounded(book, read_back(tier, class, verified)).ok();
+        self.storage_month_nano_usd = rounded(book, storage).ok();
     }
 
     async fn measure(&mut self, buckets: &[BucketPlan], size_bytes: u64) -> Option<u64> {
@@ -112,8 +155,11 @@ impl Estimate {
             |amount: Option<i64>| amount.map_or("unknown (no prices)".to_owned(), dollars);
         format!(
             "Estimated time: {time}.\nEstimated cost: transfer out of the source {}, without \
-             request fees; storage of one copy per month {}.",
+             request fees; uploads to the tier {}; reading the copies back {}; storage of one copy \
+             per month {}.",
             or_unknown(self.transfer_nano_usd),
+            or_unknown(self.upload_nano_usd),
+            or_unknown(self.read_back_nano_usd),
             or_unknown(self.storage_month_nano_usd)
         )
     }
@@ -139,6 +185,24 @@ async fn read_start(bucket: &BucketAtSource, key: &str, bytes_max: u64) -> Optio
         size_bytes += chunk.len() as u64;
     }
     Some(size_bytes)
+}
+
+/// A move keeps the parts of an object, whose sizes are not listed. They are assumed to have the common default size.
+fn volume(versions: u64, size_bytes: u64) -> Volume {
+    Volume::of_totals(versions + size_bytes / PART_BYTES, size_bytes)
+}
+
+fn read_back(tier: &admin::Tier, class: &PriceClass, volume: Volume) -> ExactAmount {
+    let fees = class.book.copy_fees(class.tier(), volume);
+
+    // Only the size of an archived copy is checked.
+    if class.tier().restore.is_some() {
+        return fees.gets;
+    }
+
+    let is_in_cloud = tier.disks == 0;
+    let sent_bytes = if is_in_cloud { volume.size_bytes } else { 0 };
+    fees.read() + class.book.for_bytes(terms::egress_to_nodes(class), sent_bytes)
 }
 
 fn transfer_cost(plan: &BucketPlan) -> Option<i64> {

@@ -101,7 +101,7 @@ impl Plan {
         plan.note_limits(session, args);
 
         if args.dry_run {
-            plan.estimate = Some(Estimate::make(&plan.buckets, &plan.tier).await);
+            plan.estimate = Some(Estimate::make(session, &plan.buckets, &plan.tier).await?);
         }
         Ok(plan)
     }

@@ -92,6 +92,11 @@ fn total_egress(plan: &admin::JoinSitesResponse) -> Option<u64> {
     plan.transfers.iter().map(|transfer| transfer.egress_nano_usd).sum()
 }
 
+/// None: a price is unknown.
+fn total_reading(plan: &admin::JoinSitesResponse) -> Option<u64> {
+    plan.transfers.iter().map(|transfer| transfer.reading_nano_usd).sum()
+}
+
 fn to_json(plan: &admin::JoinSitesResponse, is_dry_run: bool) -> serde_json::Value {
     let transfer = |one: &admin::SiteTransfer| {
         json!({
@@ -101,6 +106,7 @@ fn to_json(plan: &admin::JoinSitesResponse, is_dry_run: bool) -> serde_json::Val
             "objects": one.objects,
             "size_bytes": one.size_bytes,
             "egress_nano_usd": one.egress_nano_usd,
+            "reading_nano_usd": one.reading_nano_usd,
         })
     };
     json!({
@@ -114,6 +120,7 @@ fn to_json(plan: &admin::JoinSitesResponse, is_dry_run: bool) -> serde_json::Val
         "merged": plan.merged,
         "transfers": plan.transfers.iter().map(transfer).collect::<Vec<_>>(),
         "egress_nano_usd": total_egress(plan),
+        "reading_nano_usd": total_reading(plan),
         "notes": plan.notes,
     })
 }
@@ -142,22 +149,21 @@ fn in_words(plan: &admin::JoinSitesResponse, name: &str) -> String {
     lines.join("\n")
 }
 
-fn transfers(plan: &admin::JoinSitesResponse) -> [String; 2] {
+fn transfers(plan: &admin::JoinSitesResponse) -> [String; 3] {
     let price = |amount: Option<u64>| {
         amount
             .and_then(|amount| i64::try_from(amount).ok())
             .map_or("unknown".to_owned(), output::dollars)
     };
     let row = |one: &admin::SiteTransfer| {
-        let admin::SiteTransfer { bucket, from, to, objects, size_bytes, egress_nano_usd } =
-            one.clone();
         vec![
-            bucket,
-            from,
-            to,
-            objects.to_string(),
-            output::bytes(size_bytes),
-            price(egress_nano_usd),
+            one.bucket.clone(),
+            one.from.clone(),
+            one.to.clone(),
+            one.objects.to_string(),
+            output::bytes(one.size_bytes),
+            price(one.egress_nano_usd),
+            price(one.reading_nano_usd),
         ]
     };
 
@@ -168,11 +174,19 @@ fn transfers(plan: &admin::JoinSitesResponse) -> [String; 2] {
             "at an unknown cost: the sender's price book needs an `[[egress]]` price".to_owned()
         }
     };
+    let reading = match total_reading(plan) {
+        Some(amount) => format!("costs {} more", price(Some(amount))),
+        None => {
+            "has an unknown cost: set the sender's prices with `vaultaire tier price`".to_owned()
+        }
+    };
+
     [
         table(
-            &["BUCKET", "FROM", "TO", "OBJECTS", "SIZE", "EGRESS"],
+            &["BUCKET", "FROM", "TO", "OBJECTS", "SIZE", "EGRESS", "READING"],
             plan.transfers.iter().map(row),
         ),
         format!("the first copy sends at most {size}, {cost}"),
+        format!("reading it from the sender's tiers {reading}"),
     ]
 }

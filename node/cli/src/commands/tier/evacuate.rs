@@ -224,12 +224,15 @@ fn plan_text(args: &Args, plan: &admin::PlanEvacuationResponse, takes: Duration)
         );
     }
     text += &match plan.nano_usd {
-        Some(amount) => format!("\nrestoring, reading and writing costs {}", dollars(amount)),
+        Some(amount) => format!(
+            "\nrestoring, reading, writing, reading back and early deletion cost {}",
+            dollars(amount)
+        ),
         None => "\nthe cost is unknown: set tier prices with `vaultaire tier price`".to_owned(),
     };
     if plan.egress_nano_usd > 0 {
         text += &format!(
-            "\negress to another provider or region costs up to {} more",
+            "\negress from cloud backends to the nodes costs up to {} more",
             dollars(plan.egress_nano_usd)
         );
     }

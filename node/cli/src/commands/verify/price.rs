@@ -1,8 +1,10 @@
 //! Estimates how much `vaultaire verify` reads from cloud backends, and what their providers charge for that.
 
 use vaultaire_cluster::error::Error;
+use vaultaire_learner::stake::rounded;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::tier_prices::PriceClass;
+use vaultaire_proto::transfer::Volume;
 use vaultaire_runtime::admin;
 
 use crate::client::Target;
@@ -51,13 +53,9 @@ impl StoreRead {
         let book = &class.book;
         let tier = class.tier();
 
-        let of_bytes = |price: i128| {
-            price.saturating_mul(size_bytes.into()) / i128::from(book.gigabyte.bytes())
-        };
-        let requests = tier.requests.get.0.saturating_mul(blobs.into());
-        let egress = book.egress.iter().map(|(_, price)| price.0).max().unwrap_or_default();
-        read.nano_usd = i64::try_from(requests.saturating_add(of_bytes(tier.retrieval.0))).ok();
-        read.egress_nano_usd = i64::try_from(of_bytes(egress)).ok();
+        let fees = book.copy_fees(tier, Volume::of_totals(blobs, size_bytes));
+        read.nano_usd = rounded(book, fees.read()).ok();
+        read.egress_nano_usd = rounded(book, book.egress_max(size_bytes)).ok();
         tier.restore.is_none().then_some(read)
     }
 

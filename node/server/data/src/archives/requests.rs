@@ -121,9 +121,14 @@ fn speed_named(name: &str) -> Option<RestoreSpeed> {
     }
 }
 
+/// Whether the price of a restore includes the early deletion fee.
+pub fn restore_ends_duration(book: &Book) -> bool {
+    book.provider == ABANDONS
+}
+
 /// The early deletion fee for a blob whose restore ends its minimum storage duration prematurely.
 fn remaining_duration(book: &Book, tier: &Tier, version: &Version, now: TimeMs) -> i128 {
-    if book.provider != ABANDONS {
+    if !restore_ends_duration(book) {
         return 0;
     }
     let since = version.tiered.as_ref().map_or(version.modified, |tiered| tiered.since);

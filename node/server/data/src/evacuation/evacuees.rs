@@ -1,4 +1,4 @@
-//! Lists, prices and moves the versions of a tier that is being evacuated. The shard leaders copy the data as for any
+//! Lists and moves the versions of a tier that is being evacuated. The shard leaders copy the data as for any
 //! move (`tiers::mover`). While the source tier keeps its garbage, they also read back each new copy, so no data
 //! depends on the new tier alone.
 
@@ -15,21 +15,16 @@ use vaultaire_proto::command::shard_of;
 use vaultaire_proto::object::archived::RestoreSpeed;
 use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Blob, Location, Version, VersionEntry};
-use vaultaire_proto::prices::{Book, Tier as Priced};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::stored::Stored;
-use vaultaire_proto::tier_prices::TierPrices;
 use vaultaire_proto::{
     BackendId, BucketId, Catalog, Consistency, GroupId, ObjectKey, Operation, VersionId,
 };
-use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_storage::backoff::Backoff;
 
-use crate::archives::requests::{self, RestorePrices};
+use crate::archives::requests;
 use crate::data::suspension;
-use crate::pricing::gather;
-use crate::stored_operations;
 use crate::tiers::TiersContext;
 use crate::tiers::mover::version_move::blobs_of;
 use crate::tiers::transfer::{TierTransfer, selector};
@@ -63,6 +58,10 @@ impl TierBackends {
     pub async fn live_blobs(&self, catalog: &dyn Catalog) -> Result<u64, Error> {
         let live = queries::live_data(catalog, FRESH).await?;
         Ok(self.0.keys().filter_map(|id| live.get(id)).map(|(blobs, _)| blobs).sum())
+    }
+
+    pub fn copies_of(&self, blob: &Blob) -> u64 {
+        blob.copies.iter().map(|copy| u64::from(self.0.contains_key(&copy.backend))).sum()
     }
 
     fn holds_some(&self, blobs: &[Blob]) -> bool {
@@ -117,11 +116,28 @@ impl Cursor {
     }
 }
 
+/// What a scan does with a null version that is current and also has a version row, and so comes twice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Repeats {
+    Kept,
+    /// For totals only: a version that becomes current during the scan can be missed.
+    Skipped,
+}
+
 /// The next versions that have bytes in the tier. No cursor: there are no more.
 pub async fn list(
     ctx: &TiersContext,
     tier: &TierBackends,
+    cursor: Cursor,
+) -> Result<(Vec<Evacuee>, Option<Cursor>), Error> {
+    scan(ctx, tier, cursor, Repeats::Kept).await
+}
+
+pub async fn scan(
+    ctx: &TiersContext,
+    tier: &TierBackends,
     mut cursor: Cursor,
+    repeats: Repeats,
 ) -> Result<(Vec<Evacuee>, Option<Cursor>), Error> {
     let catalog = ctx.proposer.catalog();
     let mut buckets: BTreeMap<BucketId, Option<Bucket>> = BTreeMap::new();
@@ -155,6 +171,12 @@ pub async fn list(
             };
             if !tier.holds_some(&blobs_of(version.clone())) {
                 continue;
+            }
+            if repeats == Repeats::Skipped && version.null && position.version.is_some() {
+                let current = queries::version(catalog, FRESH, id, key.clone(), None).await?;
+                if current.is_some_and(|current| current.id() == version.id) {
+                    continue;
+                }
             }
             let bucket = match buckets.get(&id) {
                 Some(known) => known.clone(),
@@ -369,77 +391,6 @@ impl Evacuation {
             .and_then(|row| suspension::ensure_not_suspended(&row).err())
             .map(|why| why.to_string()))
     }
-}
-
-/// Totals the data that has to move, and estimates the cost.
-pub async fn plan(
-    ctx: &TiersContext,
-    (from, to): (&str, &str),
-    speed: RestoreSpeed,
-) -> Result<admin::PlanEvacuationResponse, Error> {
-    let (catalog, tier) = (ctx.proposer.catalog(), TierBackends::of(&ctx.proposer, from).await?);
-    let book = gather::cluster_book(&ctx.objects).await.ok();
-    let prices = book.as_ref().and_then(|book| {
-        let tier = |name: &str| book.tiers.get(book.tier(name)?);
-        Some((book, tier(from)?, tier(to)?))
-    });
-    let mut planned = admin::PlanEvacuationResponse {
-        cluster: catalog.cluster().cluster.to_string(),
-        can_start: stored_operations::are_supported(&ctx.proposer, FRESH).await?,
-        bytes_per_second: ctx.move_limits.bytes.per_second(),
-        ..admin::PlanEvacuationResponse::default()
-    };
-    let tier_prices = TierPrices::read(catalog, FRESH).await?;
-    let mut restores = RestorePrices::with_books_of(tier_prices.clone());
-    let (mut nano_usd, mut copies) = (0_i128, 0_u64);
-    let mut cursor = Some(Cursor::FIRST);
-    while let Some(from) = cursor {
-        let (versions, next) = list(ctx, &tier, from).await?;
-        cursor = next;
-        for Evacuee { version, .. } in &versions {
-            planned.versions += 1;
-            planned.size_bytes = planned.size_bytes.saturating_add(version.billed_bytes());
-            let now = ctx.proposer.clock().now();
-            if version.archived.as_ref().is_some_and(|archived| !archived.is_readable(now)) {
-                planned.archived_versions += 1;
-                planned.archived_bytes =
-                    planned.archived_bytes.saturating_add(version.billed_bytes());
-                restores.add_stored(ctx, book.as_ref(), version, RESTORED_DAYS).await?;
-            }
-            let blobs = blobs_of(version.clone());
-            let held = blobs.iter().flat_map(|blob| &blob.copies);
-            let held = held.filter(|copy| tier.0.contains_key(&copy.backend)).count();
-            copies = copies.saturating_add(u64::try_from(held).unwrap_or(u64::MAX));
-            if let Some(prices) = prices {
-                let move_price = price(prices, version.billed_bytes(), blobs.len());
-                nano_usd = nano_usd.saturating_add(move_price);
-            }
-        }
-    }
-    let restored = restores.of(speed).unwrap_or_default();
-    planned.restore_hours = restored.1;
-    let is_priced = prices.is_some() && restores.unpriced == 0;
-    let nanos = |amount: i128| i64::try_from(amount).unwrap_or(i64::MAX);
-    planned.nano_usd = is_priced.then(|| nanos(nano_usd.saturating_add(i128::from(restored.0))));
-    planned.upload_parts = tier.live_blobs(catalog).await?.saturating_sub(copies);
-    let rows = queries::backends(catalog, FRESH).await?;
-    let is_store = rows.iter().any(|row| tier.0.contains_key(&row.id) && row.node.is_none());
-    if let Some(source) = tier_prices.of(from).filter(|_| is_store && prices.is_some()) {
-        let book = &source.book;
-        let egress = book.egress.iter().map(|(_, price)| price.0).max().unwrap_or_default();
-        let bytes = i128::from(planned.size_bytes);
-        let amount = egress.saturating_mul(bytes) / i128::from(book.gigabyte.bytes());
-        planned.egress_nano_usd = nanos(amount);
-    }
-    Ok(planned)
-}
-
-/// The cost of reading a version from one tier and writing it to another.
-fn price((book, from, to): (&Book, &Priced, &Priced), size_bytes: u64, blobs: usize) -> i128 {
-    let of_bytes = from.retrieval.0.saturating_mul(i128::from(size_bytes));
-    let requests = from.requests.get.0.saturating_add(to.requests.put.0);
-    let blobs = i128::try_from(blobs).unwrap_or(i128::MAX);
-    (of_bytes / i128::from(book.gigabyte.bytes())).saturating_add(requests.saturating_mul(blobs))
 }
 
 /// The name of each backend's configuration section, for the manifest.

@@ -1,6 +1,8 @@
 //! Estimates the cost of replicating a bucket to one destination, from the price books of both regions. It lists the
 //! bucket's versions, and changes nothing. If a book lacks a price, the amount is absent and never zero.
 
+pub mod first_copy;
+
 #[cfg(test)]
 mod tests;
 
@@ -9,19 +11,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use vaultaire_cluster::error::Error;
 use vaultaire_data::archives::requests::RestorePrices;
+use vaultaire_data::buckets::version_pages::VersionPages;
 use vaultaire_data::pricing::gather;
 use vaultaire_data::region_clients;
 use vaultaire_learner::live::terms;
-use vaultaire_proto::catalog::{ListItem, ListVersions, ListedVersion, queries};
+use vaultaire_proto::catalog::{ListedVersion, queries};
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::object::archived::RestoreSpeed;
 use vaultaire_proto::object::replication_status::ReplicationStatus;
-use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Body, Version, VersionEntry};
 use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::copying::{CopyFees, UploadPrices};
+use vaultaire_proto::prices::exact::ExactAmount;
 use vaultaire_proto::region::{RegionAnswer, RegionRequest, RemoteBucket, TierPrice};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::replication::ReplicationRule;
+use vaultaire_proto::transfer::Volume;
 use vaultaire_proto::{BackendId, Consistency, ObjectKey, TimeMs};
 use vaultaire_runtime::admin;
 use vaultaire_storage::region::RegionError;
@@ -60,33 +65,16 @@ pub async fn estimate(
     };
     let (here, there) = (here(ctx, bucket).await?, there(ctx, bucket, &planned.rules).await?);
     let mut survey = Survey::new(planned, here, there, bucket.created..ctx.proposer.clock().now());
-    let mut list = ListVersions { bucket: bucket.id, prefix, limit: PAGE, ..Default::default() };
-    loop {
-        let page = queries::list_versions(catalog, FRESH, list.clone()).await?;
-        let mut last = None;
-        for item in page.items {
-            let ListItem::Entry(ListedVersion { key, entry, .. }) = item else { continue };
-            if let VersionEntry::Object(version) = &entry {
-                survey.add(&key, version);
-            }
-            last = Some((key, entry.id()));
-        }
-        let Some((key, id)) = last.filter(|_| page.truncated) else { return Ok(survey.priced()) };
-        (list.key_marker, list.version_marker) = (key.to_string(), Some(VersionSelector::Id(id)));
-    }
-}
 
-/// The egress cost of sending this many bytes of a bucket to a remote. `None`: the price book has no such price.
-pub async fn egress(
-    ctx: &ReplicationContext,
-    bucket: &Bucket,
-    remote: &str,
-    size_bytes: u64,
-) -> Result<Option<u64>, Error> {
-    let Ok(book) = here(ctx, bucket).await?.book else { return Ok(None) };
-    let price = [remote].into_iter().chain(DESTINATIONS).find_map(|to| terms::egress(&book, to));
-    let amount = price.and_then(|price| book.rounded(book.for_bytes(price, size_bytes)));
-    Ok(amount.and_then(|amount| u64::try_from(amount.0).ok()))
+    let mut pages = VersionPages::new(bucket.id, prefix, PAGE);
+    while let Some(page) = pages.next(catalog).await? {
+        for ListedVersion { key, entry, .. } in &page {
+            if let VersionEntry::Object(version) = entry {
+                survey.add(key, version);
+            }
+        }
+    }
+    Ok(survey.priced())
 }
 
 /// The prices of this region.
@@ -148,8 +136,7 @@ async fn there(
 #[derive(Clone, Copy, Debug, Default)]
 struct Sum {
     versions: u64,
-    /// The number of blobs. Each is read and written with its own request.
-    blobs: u64,
+    volume: Volume,
     size_bytes: u64,
     /// The size after rounding up to the destination's minimum billed size.
     billed_bytes: u64,
@@ -158,11 +145,7 @@ struct Sum {
 impl Sum {
     fn add(&mut self, version: &Version, billed_bytes_min: u64) {
         self.versions += 1;
-        self.blobs += match &version.body {
-            Body::Whole(_) | Body::Original { .. } => 1,
-            Body::Parts(parts) => parts.len() as u64,
-            Body::Manifest { parts } => u64::from(*parts),
-        };
+        self.volume.add(Volume::of(version));
         self.size_bytes = self.size_bytes.saturating_add(version.size_bytes);
         self.billed_bytes =
             self.billed_bytes.saturating_add(version.size_bytes.max(billed_bytes_min));
@@ -251,10 +234,7 @@ impl Survey {
     fn priced(&self) -> admin::ReplicationCost {
         let remote = self.planned.rules.first().map_or("", |rule| &rule.remote);
         let book = self.here.book.as_ref().ok();
-        let egress = book.and_then(|book| {
-            let mut names = [remote].into_iter().chain(DESTINATIONS);
-            names.find_map(|to| Some((to, terms::egress(book, to)?)))
-        });
+        let egress = self.here.egress(remote);
         let price = egress.map(|(_, price)| price);
         let restores = self.restores.values().map(|prices| {
             // An archive without the cheapest speed restores at its usual one.
@@ -295,28 +275,26 @@ impl Survey {
             all.map(|all| i64::try_from(in_month(all)).unwrap_or(i64::MAX))
         };
         let book = self.here.book.as_ref().ok();
-        let own = |tier: &str| book?.tiers.get(book?.tier(tier)?);
         let far = |rule: usize| {
             let price = self.there.prices.iter().flatten().nth(rule)?;
             Some((price, price.gibibyte_month?))
         };
-        let of_bytes =
-            |price, sum: &Sum| Some(book?.rounded(book?.for_bytes(price, sum.size_bytes))?.0);
+        let nano_usd = |amount: ExactAmount| Some(book?.rounded(amount)?.0);
+        let fees = |tier: &str, sum: &Sum| self.here.fees(tier, sum.volume);
         admin::ReplicasCost {
             versions: count(|sum| sum.versions),
             size_bytes: count(|sum| sum.size_bytes),
-            egress_nano_usd: total(&|_, _, sum| of_bytes(egress?, sum)),
-            retrieval_nano_usd: total(&|tier, _, sum| of_bytes(own(tier)?.retrieval, sum)),
-            reads_nano_usd: total(&|tier, _, sum| {
-                Some(own(tier)?.requests.get.0 * i128::from(sum.blobs))
-            }),
+            egress_nano_usd: total(&|_, _, sum| nano_usd(book?.for_bytes(egress?, sum.size_bytes))),
+            retrieval_nano_usd: total(&|tier, _, sum| nano_usd(fees(tier, sum)?.retrieval)),
+            reads_nano_usd: total(&|tier, _, sum| nano_usd(fees(tier, sum)?.gets)),
             restores_nano_usd: Some(0),
             writes_nano_usd: total(&|_, rule, sum| {
-                i128::from(far(rule)?.0.put).checked_mul(sum.blobs.into())
+                Some(upload_prices(far(rule)?.0).total(sum.volume.transfer).0)
             }),
             storage_nano_usd: total(&|_, rule, sum| {
                 let (price, gibibyte) = far(rule)?;
-                let beside = i128::from(price.object_month).checked_mul(sum.blobs.into())?;
+                let beside =
+                    i128::from(price.object_month).checked_mul(sum.volume.transfer.blobs.into())?;
                 (i128::from(gibibyte).checked_mul(sum.billed_bytes.into())? >> 30)
                     .checked_add(beside)
             }),
@@ -365,7 +343,28 @@ impl Survey {
     }
 }
 
+fn upload_prices(price: &TierPrice) -> UploadPrices {
+    UploadPrices {
+        blob: NanoUsd(price.put.into()),
+        start: NanoUsd(price.multipart_start.into()),
+        part: NanoUsd(price.part.into()),
+    }
+}
+
 impl Here {
+    /// The price of a gigabyte that is sent to a remote, with its name in the book.
+    fn egress<'a>(&self, remote: &'a str) -> Option<(&'a str, NanoUsd)> {
+        let book = self.book.as_ref().ok()?;
+        let mut names = [remote].into_iter().chain(DESTINATIONS);
+        names.find_map(|to| Some((to, terms::egress(book, to)?)))
+    }
+
+    /// In a bucket's book, retrieval includes the egress from a cloud backend to the nodes.
+    fn fees(&self, tier: &str, volume: Volume) -> Option<CopyFees> {
+        let book = self.book.as_ref().ok()?;
+        Some(book.copy_fees(&book.tiers[book.tier(tier)?], volume))
+    }
+
     /// The tier of a version's first blob. Listings omit the parts of a large object.
     fn tier_of(&self, version: &Version) -> String {
         let blob = match &version.body {

@@ -323,6 +323,7 @@ impl Comparison<'_> {
                         objects: bucket.objects,
                         size_bytes: bucket.size_bytes,
                         egress_nano_usd: bucket.egress_nano_usd,
+                        reading_nano_usd: bucket.reading_nano_usd,
                     });
                 }
             }

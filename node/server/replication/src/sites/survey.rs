@@ -16,8 +16,9 @@ use vaultaire_proto::{BucketName, ClusterId};
 use vaultaire_router::regions::had_versions;
 use vaultaire_storage::region::RegionError;
 
+use crate::regions::ReplicationContext;
+use crate::regions::cost::first_copy;
 use crate::regions::remotes::REMOTES_MAX;
-use crate::regions::{ReplicationContext, cost};
 use crate::sites::client::{self, SiteClient, SiteError};
 use crate::sites::entries::{self, FRESH, STALE};
 use crate::sites::obstacles;
@@ -121,11 +122,14 @@ pub async fn buckets(
     others: &[SiteMember],
 ) -> Result<Vec<BucketSurvey>, Error> {
     let first = Some(SubjectKind::Bucket.named(""));
+    let entries = entries::read_all(ctx, first, entries::inventory).await?;
+    let listed_max = first_copy::LISTED_MAX / entries.len().max(1);
+
     let mut surveys = Vec::new();
-    for entry in entries::read_all(ctx, first, entries::inventory).await? {
+    for entry in entries {
         let Ok(name) = BucketName::parse_stored(&entry.subject.name) else { continue };
         if let Some(bucket) = queries::bucket(ctx.proposer.catalog(), STALE, name).await? {
-            surveys.push(survey(ctx, &bucket, others).await?);
+            surveys.push(survey(ctx, &bucket, others, listed_max).await?);
         }
     }
     Ok(surveys)
@@ -135,6 +139,7 @@ async fn survey(
     ctx: &ReplicationContext,
     bucket: &Bucket,
     others: &[SiteMember],
+    listed_max: usize,
 ) -> Result<BucketSurvey, Error> {
     let catalog = ctx.proposer.catalog();
     let rules = queries::bucket_extras(catalog, STALE, bucket.id).await?.replication.rules;
@@ -156,6 +161,6 @@ async fn survey(
     }
 
     let to = others.first().map_or("", |site| site.name.as_str());
-    survey.egress_nano_usd = cost::egress(ctx, bucket, to, survey.size_bytes).await?;
+    first_copy::price(ctx, (bucket, &mut survey), to, listed_max).await?;
     Ok(survey)
 }

@@ -20,8 +20,14 @@ fn survey() -> Survey {
     let here =
         Here { book: Ok(books::builtin()), hot: "STANDARD".to_owned(), tiers: BTreeMap::new() };
     let (tier, gibibyte_month) = ("cold".to_owned(), Some(4_000_000));
-    let price =
-        TierPrice { tier, gibibyte_month, object_month: 0, billed_bytes_min: 1 << 30, put: 20_000 };
+    let price = TierPrice {
+        tier,
+        gibibyte_month,
+        object_month: 0,
+        billed_bytes_min: 1 << 30,
+        put: 20_000,
+        ..TierPrice::default()
+    };
     let there = There { prices: Ok(vec![price]), sends_back: false };
     Survey::new(planned, here, there, TimeMs(NOW.0 - 10 * DAY_MS)..NOW)
 }
@@ -78,6 +84,17 @@ fn existing_versions_cost_what_their_tiers_ask_and_new_ones_what_the_hot_one_doe
         ..existing
     };
     assert_eq!((cost.existing, cost.month, cost.unknown), (Some(existing), Some(month), vec![]));
+}
+
+#[test]
+fn large_blobs_pay_for_their_parts_in_a_cloud_tier_of_the_destination() {
+    let mut survey = survey();
+    let price = &mut survey.there.prices.as_mut().unwrap()[0];
+    price.multipart_start = 30_000;
+    price.part = 5_000;
+
+    let existing = priced(survey, &[version("STANDARD", 11)]).existing.unwrap();
+    assert_eq!(existing.writes_nano_usd, Some(2 * (20_000 + 30_000 + 64 * 5_000)));
 }
 
 #[test]
