@@ -12,6 +12,7 @@
 //! promotion   when the reads of an object have cost more than its return to the hot tier
 //! compared    the costs under simple policies, and the optimum
 //! totals      the costs and sizes of all objects -> the ledger
+//! noncurrent  the versions that only the catalog shows -> their part of the ledger
 //! savings     all results, as they are stored and shown
 //! quote       the cost of one object in each tier
 //! ```
@@ -25,6 +26,7 @@ pub mod proposals;
 pub mod in_place;
 pub mod promotion;
 mod totals;
+pub mod noncurrent;
 pub mod savings;
 pub mod quote;
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use aws_sdk_s3::types::{BucketVersioningStatus, VersioningConfiguration};
 use serde_json::Value;
 use vaultaire_tests::cluster::{BUCKET, Cluster};
 use vaultaire_tests::server::{Options, Server};
@@ -120,6 +121,40 @@ async fn an_object_whose_delete_the_log_lacks_is_not_paid_for() {
     ask(&["bucket", "tiering", server.bucket()]);
     let (savings, report) = ledger_and_simulation(ask);
     assert_eq!(report["today"]["total_nanousd"], savings["buckets"][server.bucket()]["paid"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn noncurrent_versions_count_in_the_monthly_cost_and_the_early_deletion_fees() {
+    let folder = tempfile::tempdir().expect("a temporary directory can be made");
+    let options = Options { data_dir: Some(folder.path().join("data")), ..Options::default() };
+    let mut server = Server::start(options.clone());
+    let bucket = server.bucket().to_owned();
+
+    let enabled = VersioningConfiguration::builder().status(BucketVersioningStatus::Enabled);
+    let versioning = server.client().put_bucket_versioning().bucket(&bucket);
+    versioning.versioning_configuration(enabled.build()).send().await.expect("versioning");
+    for key in ["first", "second"] {
+        write(&server.client(), &bucket, key, vec![1; OBJECT_BYTES]).await;
+    }
+    let all = format!("s3://{bucket}/");
+    on(&server, &["tier", "move", &all, "--prefix", "--to", "cold", "--wait"]).done();
+    for key in ["first", "second"] {
+        server.client().delete_object().bucket(&bucket).key(key).send().await.expect("a DELETE");
+    }
+
+    // A node stores its access log when it stops.
+    assert!(server.stop().success());
+    let server = Server::start(options);
+    let ask = |line: &[&str]| on(&server, &[line, &["--json"]].concat()).done().json();
+    ask(&["tier", "prices", "aws-us-east-1", "hot=STANDARD", "cold=GLACIER_IR"]);
+    ask(&["tier", "bucket", &bucket]);
+    let savings = ask(&["tier", "plan"]);
+
+    // Two 1,024ths of a gigabyte at $0.004, for about three more months.
+    let cold = row(&savings["tiers"], "cold");
+    assert_eq!((&cold["objects"], &cold["month"]), (&0.into(), &7_813.into()), "{savings}");
+    assert_eq!(cold["size_bytes"], 2 * OBJECT_BYTES);
+    assert!((22_000..24_000).contains(&savings["owed"].as_i64().expect("an amount")), "{savings}");
 }
 
 #[test]

@@ -274,6 +274,7 @@ impl OfBucket {
 pub struct OfTier {
     pub bucket: String,
     pub tier: String,
+    /// The current ones. In a cluster's own buckets, the size and the cost also include noncurrent versions.
     pub objects: u64,
     /// As clients see them.
     pub size_bytes: u64,

@@ -96,16 +96,10 @@ impl<'a> Totals<'a> {
             self.compared.iter().map(|ledger| nano_usd(Bill::of(ledger, names)?.total_nanousd));
         let compared: Vec<i64> = compared.collect::<Result<_, Error>>()?;
         let tiers = self.stocks.iter().map(|((bucket, tier), stock)| {
-            let (bucket, tier) =
-                (names.buckets[*bucket as usize].clone(), day.book.tiers[*tier].name.clone());
-            Ok(OfTier {
-                copies: day.buckets.get(&bucket).map_or(1, |rules| rules.terms.copies_in(&tier)),
-                bucket,
-                tier,
-                objects: stock.objects,
-                size_bytes: stock.size_bytes,
-                month: rounded(day.book, stock.in_a_tick.times(i128::from(MONTH_TICKS)))?,
-            })
+            let bucket = &names.buckets[*bucket as usize];
+            let tier = &day.book.tiers[*tier].name;
+            let copies = day.buckets.get(bucket).map_or(1, |rules| rules.terms.copies_in(tier));
+            stock.row(day.book, bucket, tier, copies)
         });
         let mut savings = Savings {
             from: window.from_s,
@@ -165,10 +159,25 @@ impl Stock {
     pub fn of(life: &Life, place: Place, card: &ObjectPrices) -> Self {
         let accessed_s = life.reads.last().map_or(life.from_s, |read| read.at_s);
         let idle_s = life.until_s.saturating_sub(accessed_s.max(place.entered_s));
+        Self { objects: 1, ..Self::without_object(life.size_bytes, idle_s, card) }
+    }
+
+    /// The bytes and the cost of a version, which counts as an object only while it is current.
+    pub fn without_object(size_bytes: u64, idle_s: u64, card: &ObjectPrices) -> Self {
         let phase = card.phases.iter().rfind(|phase| phase.idle_s <= idle_s);
         let storage = phase.map_or(ExactAmount::ZERO, |phase| phase.storage);
-        let in_a_tick = storage + card.monitoring;
-        Self { objects: 1, size_bytes: life.size_bytes, in_a_tick }
+        Self { objects: 0, size_bytes, in_a_tick: storage + card.monitoring }
+    }
+
+    pub fn row(&self, book: &Book, bucket: &str, tier: &str, copies: u32) -> Result<OfTier, Error> {
+        Ok(OfTier {
+            bucket: bucket.to_owned(),
+            tier: tier.to_owned(),
+            objects: self.objects,
+            size_bytes: self.size_bytes,
+            copies,
+            month: rounded(book, self.in_a_tick.times(i128::from(MONTH_TICKS)))?,
+        })
     }
 
     pub fn add(&mut self, other: Self) {

@@ -109,6 +109,7 @@ pub fn text(savings: &Savings) -> String {
     });
     let header = ["BUCKET", "TIER", "OBJECTS", "COPIES", "SIZE", "MONTHLY COST"];
     text += &format!("\n{}\n{COPIES_COUNTED}\n", table(&header, tiers));
+    text += "Sizes and costs include noncurrent versions, except in adopted buckets.\n";
     if savings.unpriced_objects > 0 {
         text += &format!(
             "{} object(s) were moved to a tier without a price, and are priced at their previous \

@@ -5,9 +5,10 @@
 //!
 //! In reading order: `budgets` (risk budgets), `stock` (current objects and their tiers), `models` (trained networks),
 //! `planner` (shared state), `plans` (runs all plans of a night), `nightly` (the plan for the cluster's own buckets),
-//! `baseline` (its hot tier), `copy_records` (past replication factors), `sends` (queues the moves), `headroom` (space
-//! below watermarks), `records` (why objects were moved), `renewals` (extends restored copies), `schedule` (when to
-//! plan), `log_files` (the input of `simulate --cluster`), `adopted` (plans for adopted buckets).
+//! `noncurrent` (the versions that it only prices), `baseline` (its hot tier), `copy_records` (past replication
+//! factors), `sends` (queues the moves), `headroom` (space below watermarks), `records` (why objects were moved),
+//! `renewals` (extends restored copies), `schedule` (when to plan), `log_files` (the input of `simulate --cluster`),
+//! `adopted` (plans for adopted buckets).
 //!
 //! This file handles the admin calls: a bucket's tiering settings, the savings, and why an object is in its tier.
 
@@ -16,6 +17,7 @@ pub mod stock;
 pub mod models;
 pub mod planner;
 mod nightly;
+mod noncurrent;
 mod baseline;
 mod copy_records;
 mod sends;

@@ -26,7 +26,7 @@ use vaultaire_proto::{BucketName, Consistency, TimeMs};
 use super::baseline::Baseline;
 use super::copy_records::CopyRecords;
 use super::planner::{PlanOptions, Planner, SAVINGS, saved, to_i64};
-use super::{models, records, renewals, sends, stock};
+use super::{models, noncurrent, records, renewals, sends, stock};
 
 /// Objects in the internal bucket: the model of the last plans, and the last plan that was carried out.
 const MODEL: &str = "learner/model";
@@ -86,6 +86,8 @@ impl NightlyPlan<'_> {
         let compare = wanted.compare || month(former.until) != month(now_s);
         let mut planned = self.plan(book.clone(), rules.clone(), (planned_s, compare)).await?;
         let savings = &mut planned.savings;
+        noncurrent::add_to(savings, planner, (buckets, &rules), &book).await?;
+
         // The days of a demonstration are not those of the meter.
         if !planner.notes.clock.is_simulated() {
             self.meter(savings, &former, &book, &rules).await;

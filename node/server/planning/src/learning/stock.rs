@@ -198,7 +198,8 @@ fn stocked(
     }
 }
 
-fn common_tier(body: &Body, tiers: &HashMap<BackendId, String>) -> Option<String> {
+/// The tier of all copies. None: there are several, or the body does not name them.
+pub fn common_tier(body: &Body, tiers: &HashMap<BackendId, String>) -> Option<String> {
     let blobs: Vec<&Blob> = match body {
         Body::Whole(blob) => vec![blob],
         Body::Parts(parts) => parts.iter().map(|part| &part.blob).collect(),
