@@ -130,6 +130,9 @@ async fn adopt(
         if owns {
             owning::check_migratable(ctx, &source_bucket, survey).await?;
         }
+        if owns && !present.is_some_and(AdoptionMode::is_owned) {
+            owning::check_versioning(ctx, &name, survey).await?;
+        }
     }
     let has_versions = survey.as_ref().is_ok_and(|survey| survey.versioning.as_deref() != Some(""));
     if copies_up && (mode == AdoptionMode::ReadOnly || has_versions) {

@@ -9,6 +9,7 @@ mod protection;
 
 use vaultaire_cluster::error::Error;
 use vaultaire_data::buckets;
+use vaultaire_migration::sites;
 use vaultaire_planning::learning::adopted::Adopted;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
@@ -16,7 +17,7 @@ use vaultaire_proto::level::{DEFAULT_BACKUPS_LEVEL, MINIO_EVENTS_LEVEL};
 use vaultaire_proto::policy::{POLICY_SYNTAX_LEVEL, Policy};
 use vaultaire_proto::row::import::{ImportRecord, ImportedSettings};
 use vaultaire_proto::row::source_bucket::AdoptionMode;
-use vaultaire_proto::row::{Bucket, BucketExtras, BucketPhase};
+use vaultaire_proto::row::{Bucket, BucketExtras, BucketPhase, Versioning};
 use vaultaire_proto::{BucketId, BucketName, Consistency, Operation, TimeMs};
 use vaultaire_runtime::admin::{self, MigrationStage};
 use vaultaire_runtime::grpc::handler::{Effect, reads};
@@ -162,6 +163,12 @@ async fn import(
         conflict = differences::policy_conflict(&name, extras, &settings, asked.skips_policy);
     }
 
+    // Only a validation is refused, so that a running migration still imports revocations.
+    let row = found.as_ref().map(|(row, _)| row);
+    if request.validate_only && conflict.is_none() && ends_unversioned(row, &asked) {
+        conflict = sites::versioning_conflict(ctx.proposer.catalog(), &name).await?;
+    }
+
     let webhooks = queries::webhooks(ctx.proposer.catalog(), FRESH).await?;
     let mut events = notifications::plan(&asked.notification_xml, &webhooks, found.as_ref());
     if record.is_complete {
@@ -211,6 +218,15 @@ async fn import(
         buckets::change(&ctx.control, &row, BucketChange::Events(events.rules)).await?;
     }
     Ok(response)
+}
+
+/// Whether the migration is still to end, and with a bucket that lacks versioning. The cutover decides the latter.
+fn ends_unversioned(row: Option<&Bucket>, source: &admin::SourceSettings) -> bool {
+    match row.map(|row| (row.rules.adoption, row.versioning)) {
+        Some((None, _)) => false,
+        Some((Some(mode), versioning)) if mode.is_owned() => versioning != Versioning::Enabled,
+        Some(_) | None => !source.is_versioned,
+    }
 }
 
 /// `adopt --endpoint` can change the address, but a fully migrated bucket is recognized only by its import record.

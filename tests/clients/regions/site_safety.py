@@ -10,7 +10,7 @@ from cluster import ACCESS_KEY, BUCKET
 from failback import becomes_ready, checked, home, stays_unready
 from harness import check
 from site_conflicts import erase_all
-from sites import READ, address, back_up, join, joined, new_site, notes, outcome, policy, reader, settled, token_of
+from sites import READ, address, back_up, buckets, join, joined, new_site, notes, outcome, policy, reader, settled, token_of
 
 
 def reports(site, code):
@@ -344,6 +344,7 @@ def migrated_name(case):
     eu, us = sites = joined(case, "eu", "us", shards=1)
     source = new_site(case, "source", shards=1)
     source.s3.create_bucket(Bucket="app")
+    source.s3.put_bucket_versioning(Bucket="app", VersioningConfiguration={"Status": "Enabled"})
     source.s3.put_object(Bucket="app", Key="state", Body=b"migrated")
 
     key = ["--access-key", ACCESS_KEY, "--secret-key-file", f"{source.folder}/secret"]
@@ -356,6 +357,32 @@ def migrated_name(case):
     eu.cli(*migrate, "--cut-over")
     eventually(lambda: all("was migrated at one site" in notes(site) for site in sites), "the exclusion")
     equal(eu.s3.get_object(Bucket="app", Key="state")["Body"].read(), b"migrated", "the object at eu")
+
+
+def unversioned_migration(case):
+    """A migration into a site does not enable versioning, even if it has begun before the join."""
+    eu, us, source = (new_site(case, name, shards=1) for name in ("eu", "us", "source"))
+    for name in ("early", "logs"):
+        source.s3.create_bucket(Bucket=name)
+
+    key = ["--access-key", ACCESS_KEY, "--secret-key-file", f"{source.folder}/secret"]
+    migrate = ["migrate", source.line.url, *key, "--accept-unlisted", "--bucket"]
+    eu.cli(*migrate, "early")
+    eu.cli("adopt", "early", "--mode", "own")
+    join(us, token_of(eu, *address(eu)))
+    settled(eu, us)
+
+    for options in (["--dry-run"], [], ["--cut-over"]):
+        eu.refuses(*migrate, "logs", *options, saying=["site bucket logs --exclude"])
+    check("logs" not in buckets(eu), "a refused migration has adopted its bucket")
+
+    adopt = ["adopt", "s3://logs", "--endpoint", source.line.url, *key, "--mode", "own"]
+    eu.refuses(*adopt, saying=["site bucket logs --exclude"])
+    eventually(lambda: "site bucket early --exclude" in eu.attempt("adopt", "finish", "early").stderr, "the refusal to finish")
+
+    eu.cli("site", "bucket", "early", "--exclude")
+    eu.cli(*migrate, "early", "--cut-over")
+    equal(eu.s3.get_bucket_versioning(Bucket="early").get("Status"), None, "the versioning")
 
 
 def writes_of_a_lost_third_site(case):

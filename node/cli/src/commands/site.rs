@@ -133,7 +133,7 @@ pub struct BucketArgs {
     /// Stop replicating the bucket at all sites. Existing copies remain. It need not exist yet.
     #[arg(long, group = "change", conflicts_with_all = ["include", "expiration", "retention"])]
     exclude: bool,
-    /// Replicate the bucket again, and combine the objects of all sites.
+    /// Replicate the bucket again, and combine the objects of all sites. This enables versioning.
     #[arg(long, group = "change")]
     include: bool,
     /// With --include or --expiration on: proceed although one site has deleted objects that are

@@ -178,6 +178,12 @@ impl MigrationController {
                 None => Finished,
             },
         };
+
+        if next == Finished
+            && let Some(conflict) = migration.versioning_conflict().await?
+        {
+            return Ok(Progress::Held(conflict));
+        }
         migration.enter(Some(next)).await.map(|()| Progress::Made)
     }
 

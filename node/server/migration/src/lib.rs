@@ -6,10 +6,11 @@
 //! each mode), `audit` (indexes the source bucket, and compares the rows with its `listings`), `cutover` (makes the
 //! catalog authoritative), `uploads` (delays that for multipart uploads), `copies` (verifies moved objects), `source_deletion`
 //! (deletes source objects), `write_back` (the rollback). `tiers::mover` copies the data. For a versioned bucket,
-//! `versions` has the audit and `rollback` the rollback.
+//! `versions` has the audit and `rollback` the rollback. `sites` checks the effect of site replication.
 
 pub mod orders;
 pub mod remaining;
+pub mod sites;
 mod controller;
 mod listings;
 mod audit;
@@ -35,10 +36,10 @@ use vaultaire_data::data::limits::MoveLimits;
 use vaultaire_data::data::source_buckets::failed;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::migration::MigrationChange;
-use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::history::SourceVersioning;
 use vaultaire_proto::row::migration::{Migration, SourceTotals};
 use vaultaire_proto::row::source_bucket::AdoptionMode;
+use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, Rejection};
 use vaultaire_router::migration::{MigratingBucket, Migrator, keeps_source_unchanged};
@@ -166,6 +167,14 @@ impl<'a> MigrationState<'a> {
 
     pub fn is_versioned(&self) -> bool {
         self.bucket.is_versioned()
+    }
+
+    /// The cluster may have become a site since the migration began.
+    async fn versioning_conflict(&self) -> Result<Option<String>, Error> {
+        if self.row().versioning == Versioning::Enabled {
+            return Ok(None);
+        }
+        sites::versioning_conflict(self.proposer.catalog(), &self.row().name).await
     }
 
     pub async fn totals(&self) -> Result<SourceTotals, Error> {

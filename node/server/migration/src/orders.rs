@@ -214,6 +214,10 @@ impl MigrationState<'_> {
             )));
         }
 
+        if let Some(conflict) = self.versioning_conflict().await? {
+            return Err(Error::Unmet(conflict));
+        }
+
         let totals = self.totals().await?;
         self.check_parting(&totals, is_store_gone)?;
         // If the source does not answer now, the controller asks again.

@@ -7,8 +7,8 @@ use vaultaire_data::data::deletion_guard::RELEASE;
 use vaultaire_data::data::source_buckets;
 use vaultaire_learner::live::terms;
 use vaultaire_learner::stake::rounded;
-use vaultaire_migration::MigrationState;
 use vaultaire_migration::orders::OwnOptions;
+use vaultaire_migration::{MigrationState, sites};
 use vaultaire_planning::learning::adopted::{Adopted, store, tiering};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::migration::Occasion;
@@ -16,7 +16,7 @@ use vaultaire_proto::row::key_rules::KeyRules;
 use vaultaire_proto::row::migration::{Audit, Migration};
 use vaultaire_proto::row::source_bucket::{AdoptionMode, SourceBucket};
 use vaultaire_proto::row::{Bucket, Versioning};
-use vaultaire_proto::{BucketId, ObjectKey, Operation, Rejection, TimeMs};
+use vaultaire_proto::{BucketId, BucketName, ObjectKey, Operation, Rejection, TimeMs};
 use vaultaire_runtime::admin::{self, MigrationOrder, OutOfBandWriteDecision};
 use vaultaire_runtime::grpc::names;
 use vaultaire_storage::source_bucket::ownership_marker::{self, OwnershipMarker};
@@ -66,6 +66,22 @@ pub async fn check_migratable(
         "bucket {} cannot be migrated: {why}; nothing was changed",
         source_bucket.name
     )))
+}
+
+/// Fails if the bucket would gain versioning at the end of its migration.
+pub async fn check_versioning(
+    ctx: &AdoptionContext,
+    name: &BucketName,
+    survey: &Survey,
+) -> Result<(), Error> {
+    if survey.versioning.as_deref() == Some("Enabled") {
+        return Ok(());
+    }
+
+    match sites::versioning_conflict(ctx.proposer.catalog(), name).await? {
+        Some(conflict) => Err(Error::Unmet(format!("nothing was changed: {conflict}"))),
+        None => Ok(()),
+    }
 }
 
 fn is_encrypted(survey: &Survey) -> bool {
