@@ -297,8 +297,15 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "Webhook {{ $labels.subject }} has many undelivered events"
+          summary: "Webhook {{ $labels.subject }} has many or old undelivered events"
           action: "`vaultaire bucket webhook list` or `vaultaire analytics postgres list` shows when deliveries began to fail."
+      - alert: VaultaireExportFailing
+        expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="export_failing", cause=""})
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The nightly export of {{ $labels.subject }} fails"
+          action: "Fix the cause that `vaultaire analytics inventory list` or `vaultaire analytics postgres list` shows. The export is retried every 15 minutes."
       - alert: VaultaireSiteLags
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="site_lags", cause=""})
         for: 5m

@@ -147,6 +147,36 @@ def lost_changes(case):
     same_objects(region, database)
 
 
+def failed_deliveries(case):
+    """Health reports a few events that have waited long, and nightly exports that fail, until they succeed."""
+    region = case.region("eu", shards=1)
+    region.make_versioned()
+    database = connected(case, region)
+    region.cli("postgres", "follow", "bi", BUCKET)
+    region.s3.create_bucket(Bucket=REPORTS)
+    region.cli("inventory", "all", "--to", f"s3://{REPORTS}/cluster")
+
+    def problems():
+        found = json.loads(region.attempt("info").stdout)["problems"]
+        return {(one["code"], one["subject"]) for one in found if one["code"] in ("events_waiting", "export_failing")}
+
+    database.kill()
+    put(region, "a", b"x")
+    equal(problems() & {("events_waiting", "bi")}, set(), "the problems after a short outage")
+
+    region.cli("bucket", "quota", REPORTS, "--objects", 1)
+    region.stop()
+    region.start_ahead(2 * 86400)
+    expected = {("events_waiting", "bi"), ("export_failing", "database bi"), ("export_failing", "inventory all")}
+    eventually(lambda: problems() == expected, "the problems")
+
+    database.start()
+    region.cli("postgres", "load", "bi")
+    region.cli("bucket", "quota", REPORTS, "--objects", 100)
+    region.cli("inventory", "now")
+    eventually(lambda: not problems(), "the end of the problems")
+
+
 def restart_with_tls(database, days_left):
     """Returns the certificate."""
     key, name, pem = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=database"), serialization.Encoding.PEM

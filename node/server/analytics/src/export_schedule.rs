@@ -1,5 +1,6 @@
 //! Schedules inventories and PostgreSQL loads: when they are configured, and then soon after midnight (UTC). They
-//! run on the node that makes tiering plans, since it has the digest (the per-key summary) of the access log.
+//! run on the node that makes tiering plans, since it has the digest (the per-key summary) of the access log. The control
+//! group's leader reports those that fail.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,8 +10,10 @@ use vaultaire_data::accesses::history::{GRACE_S, first_learner};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::row::inventory::NightlyRun;
-use vaultaire_proto::{Consistency, GroupId};
-use vaultaire_runtime::workers::Leads;
+use vaultaire_proto::{Catalog, Consistency, GroupId};
+use vaultaire_runtime::health::Problem;
+use vaultaire_runtime::health::code::Code;
+use vaultaire_runtime::workers::WorkerContext;
 
 use crate::inventory::context::AnalyticsContext;
 use crate::inventory::{reads, run};
@@ -28,23 +31,26 @@ const SUNDAY_S: u64 = 3 * DAY_S;
 
 pub struct ExportScheduler {
     pub ctx: Arc<AnalyticsContext>,
-    pub leads: Leads,
     /// The day on which outdated read statistics were last removed.
     pub tidied_day: u64,
 }
 
 impl ExportScheduler {
-    pub async fn step(&mut self) {
+    pub async fn step(&mut self, worker: &WorkerContext) {
         if !self.ctx.control.is_gateway
-            && let Err(error) = self.do_what_is_due().await
+            && let Err(error) = self.try_step(worker).await
         {
             tracing::debug!(%error, "inventories could not be processed; will retry");
         }
     }
 
-    async fn do_what_is_due(&mut self) -> Result<(), Error> {
+    async fn try_step(&mut self, worker: &WorkerContext) -> Result<(), Error> {
         let (ctx, catalog) = (&self.ctx, self.ctx.proposer.catalog());
-        let delay_s = match (first_learner(catalog).await?, (self.leads)(GroupId::CONTROL)) {
+        let is_leader = (worker.leads)(GroupId::CONTROL);
+        let problems = if is_leader { failures(catalog).await? } else { Vec::new() };
+        worker.metrics.health.set("exports", problems);
+
+        let delay_s = match (first_learner(catalog).await?, is_leader) {
             (Some(learner), _) if learner == ctx.node => 0,
             (None, true) => 0,
             (Some(_), true) => TAKEOVER_AFTER_S,
@@ -75,6 +81,38 @@ impl ExportScheduler {
         }
         Ok(())
     }
+}
+
+/// The exports whose last run has failed, on whichever node.
+async fn failures(catalog: &dyn Catalog) -> Result<Vec<Problem>, Error> {
+    let mut problems = Vec::new();
+
+    for row in queries::inventories(catalog, Consistency::Stale, None).await? {
+        if !row.is_enabled || row.run.problem.is_empty() {
+            continue;
+        }
+
+        let mut subject = format!("inventory {}", row.id);
+        if let Some(id) = row.bucket
+            && let Some(bucket) = queries::bucket_by_id(catalog, Consistency::Stale, id).await?
+        {
+            subject = format!("{subject} of bucket {}", bucket.name);
+        }
+        problems.push(failure(&subject, &row.run));
+    }
+
+    for row in queries::webhooks(catalog, Consistency::Stale).await? {
+        if let Some(database) = row.database.filter(|database| !database.load.problem.is_empty()) {
+            problems.push(failure(&format!("database {}", row.name), &database.load));
+        }
+    }
+    Ok(problems)
+}
+
+fn failure(subject: &str, run: &NightlyRun) -> Problem {
+    let why = run.problem.trim_end_matches('.');
+    let message = format!("the last export for {subject} has failed: {why}");
+    Problem::with_next_step(Code::ExportFailing, subject, &message)
 }
 
 /// The time at which work with an interval of `days` is due.

@@ -1,7 +1,7 @@
 //! The node's own metrics. The router has those of requests; both are in one registry, which
 //! `http.rs` serves. Object keys and users are never labels.
 
-mod problems;
+pub mod problems;
 mod seconds;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};

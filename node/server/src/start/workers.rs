@@ -190,8 +190,8 @@ pub fn spawn_all(
             => |worker, node| worker.step(&node.context);
         "homecoming", failback::PAUSE, () => |(), node| node.ready.check_failback();
 
-        "inventories", export_schedule::PAUSE, ExportScheduler { ctx: Arc::clone(&parts.analytics), leads: Arc::clone(&context.leads), tidied_day: 0 }
-            => |shift, _| shift.step();
+        "inventories", export_schedule::PAUSE, ExportScheduler { ctx: Arc::clone(&parts.analytics), tidied_day: 0 }
+            => |scheduler, node| scheduler.step(&node.context);
         "postgres", changes::PAUSE, ChangeSenders::default()
             => |senders, node| senders.step(&node.analytics, &node.context);
     }

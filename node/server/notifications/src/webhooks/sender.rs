@@ -15,6 +15,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::events::{PendingEvent, Webhook};
 use vaultaire_proto::{Consistency, GroupId};
+use vaultaire_runtime::metrics::problems::EventBacklog;
 use vaultaire_runtime::outbox;
 use vaultaire_runtime::outside::request::Request;
 use vaultaire_runtime::outside::{self, Failure};
@@ -48,8 +49,8 @@ pub struct EventSender {
     clients: Arc<WebhookClients>,
     sending: JoinSet<(Queue, Result<(), String>)>,
     rests: BTreeMap<Queue, Rest>,
-    /// How many reports wait for each webhook in the shards that this node leads.
-    waiting: BTreeMap<String, u64>,
+    /// By webhook. A name stays after its events are gone, so that its gauge returns to zero.
+    waiting: BTreeMap<String, EventBacklog>,
 }
 
 /// The state of a queue that is sending, or pausing after a failure.
@@ -111,7 +112,7 @@ impl EventSender {
                 }
             }
         }
-        self.waiting.values_mut().for_each(|count| *count = 0);
+        self.waiting.values_mut().for_each(|backlog| *backlog = EventBacklog::default());
         for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
             if let Err(error) = self.start(context, shard).await {
                 tracing::warn!(%shard, %error, "webhook notifications could not be processed; will retry");
@@ -129,7 +130,11 @@ impl EventSender {
         let webhooks = queries::webhooks(catalog, Consistency::Stale).await?;
         self.clients.forget_others(&webhooks);
         for (webhook, outbox) in outboxes {
-            *self.waiting.entry(webhook.clone()).or_default() += outbox.waiting;
+            let age_ms = oldest_age_ms(context, shard, &webhook).await?;
+            let backlog = self.waiting.entry(webhook.clone()).or_default();
+            backlog.count += outbox.waiting;
+            backlog.oldest_age_ms = backlog.oldest_age_ms.max(age_ms);
+
             let is_deleted = webhooks.iter().all(|row| row.name != webhook);
             let queue = (shard, webhook);
             let rest = self.rests.get(&queue).copied();
@@ -151,6 +156,16 @@ impl EventSender {
         }
         Ok(())
     }
+}
+
+/// Zero for an empty queue.
+async fn oldest_age_ms(context: &WorkerContext, shard: GroupId, name: &str) -> Result<u64, Error> {
+    let catalog = context.proposer.catalog();
+    let page =
+        queries::pending_events(catalog, Consistency::Stale, shard, name.to_owned(), 1).await?;
+
+    let now = context.proposer.clock().now();
+    Ok(page.first().map_or(0, |(_, event)| now.since_ms(event.at)))
 }
 
 /// Sends the pending events of one queue, message by message.

@@ -133,6 +133,8 @@ codes! {
         "`vaultaire adopt status` gives the cause.";
     EventsWaiting = "events_waiting", Warning,
         "`vaultaire bucket webhook list` or `vaultaire analytics postgres list` shows when deliveries began to fail.";
+    ExportFailing = "export_failing", Warning,
+        "Fix the cause that `vaultaire analytics inventory list` or `vaultaire analytics postgres list` shows. The export is retried every 15 minutes.";
     SiteLags = "site_lags", Warning,
         "`vaultaire site status` shows the cause. Until it is fixed, revoked keys and permissions still work at that site.";
     SiteKeyLost = "site_key_lost", Error,

@@ -13,6 +13,7 @@ use crate::health::{CLUSTER, Problem};
 
 /// Above these, there is a problem.
 const WAITING_EVENTS_MAX: u64 = 1000;
+const EVENT_AGE_MS_MAX: u64 = 5 * 60 * 1000;
 const SITE_LAG_MS_MAX: u64 = 60 * 1000;
 const REPLICATION_LAG_MS_MAX: u64 = 5 * 60 * 1000;
 
@@ -27,6 +28,13 @@ pub(super) struct ProblemLabel {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(super) struct FailureLabel {
     failure: String,
+}
+
+/// The undelivered events of a webhook or database, in the shards that this node leads.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct EventBacklog {
+    pub count: u64,
+    pub oldest_age_ms: u64,
 }
 
 /// A subject can be a path. Released labels have an underscore for these characters, instead of an escape.
@@ -122,15 +130,17 @@ impl Metrics {
         self.health.set("watermarks", problems);
     }
 
-    pub fn events_waiting(&self, by_webhook: &BTreeMap<String, u64>) {
+    pub fn events_waiting(&self, by_webhook: &BTreeMap<String, EventBacklog>) {
         let mut problems = Vec::new();
-        for (webhook, &count) in by_webhook {
+        for (webhook, &EventBacklog { count, oldest_age_ms }) in by_webhook {
             self.waiting_events
                 .get_or_create(&WebhookLabel { webhook: webhook.clone() })
                 .set(count);
 
-            if count > WAITING_EVENTS_MAX {
-                let things = format!("events wait for webhook {webhook}");
+            if count > WAITING_EVENTS_MAX || oldest_age_ms > EVENT_AGE_MS_MAX {
+                let minutes = oldest_age_ms / 60_000;
+                let things =
+                    format!("events wait for webhook {webhook}, the oldest for {minutes} minutes");
                 problems.extend(Problem::counted(Code::EventsWaiting, webhook, count, &things));
             }
         }
