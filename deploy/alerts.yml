@@ -264,6 +264,13 @@ groups:
         annotations:
           summary: "Moves between tiers are suspended after repeated failures"
           action: "Fix the cause that the node's log gives with \"is suspended\", then run `vaultaire tier resume`."
+      - alert: VaultaireMovesBlocked
+        expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="moves_blocked", cause=""})
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Objects cannot move to tier {{ $labels.subject }}"
+          action: "Give the tier the backends or the permission that `vaultaire info` names, or send the objects elsewhere with `vaultaire tier move`."
       - alert: VaultaireErasureOverdue
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="erasure_overdue", cause=""})
         for: 15m

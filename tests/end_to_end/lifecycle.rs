@@ -2,12 +2,13 @@
 
 use aws_sdk_s3::types::{
     BucketLifecycleConfiguration, ExpirationStatus, LifecycleExpiration, LifecycleRule,
-    LifecycleRuleFilter,
+    LifecycleRuleFilter, Transition,
 };
 use aws_smithy_types::DateTime;
 use vaultaire_tests::cluster::{BUCKET, Cluster};
 
 use crate::objects::{assert_verified, put};
+use crate::tiers::add_backend;
 
 /// Lets everything with a prefix expire at once.
 async fn expire(cluster: &Cluster, node: usize, prefix: &str) {
@@ -59,4 +60,31 @@ async fn what_rules_discard_goes_and_much_at_once_needs_a_confirmation() {
     wait_for_objects(&cluster, 2, 0);
     cluster.start_node(1);
     assert_verified(&cluster, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_backend_of_a_tier_stays_while_a_rule_moves_objects_there() {
+    let mut cluster = Cluster::start(1);
+    let section = "[backends.cold]\nkind = \"disk\"\npath = \"cold\"\n";
+    add_backend(&mut cluster, &[1], |_| section.to_owned());
+
+    let transition = Transition::builder().days(30).storage_class("cold".into()).build();
+    let rule = LifecycleRule::builder()
+        .status(ExpirationStatus::Enabled)
+        .filter(LifecycleRuleFilter::builder().prefix("").build())
+        .transitions(transition)
+        .build()
+        .expect("a complete rule");
+    let rules = BucketLifecycleConfiguration::builder().rules(rule).build().expect("rules");
+    let client = cluster.client(1);
+    let set = client.put_bucket_lifecycle_configuration().bucket(BUCKET);
+    set.lifecycle_configuration(rules).send().await.expect("the rules are taken");
+
+    cluster.run_cli(1, &["backend", "drain", "cold"]);
+    let refused = cluster.try_run_cli(1, &["backend", "remove", "cold"]);
+    let message = String::from_utf8_lossy(&refused.stderr);
+    assert!(message.contains(&format!("a lifecycle rule of bucket {BUCKET}")), "{refused:?}");
+
+    client.delete_bucket_lifecycle().bucket(BUCKET).send().await.expect("no rules");
+    cluster.run_cli(1, &["backend", "remove", "cold"]);
 }

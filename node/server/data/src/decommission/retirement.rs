@@ -7,6 +7,7 @@ use vaultaire_cluster::catalog::bulk::BulkReader;
 use vaultaire_cluster::catalog::commands::{Proposer, accepted, request_id};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries::{self, live_data_of};
+use vaultaire_proto::row::lifecycle::LifecycleState;
 use vaultaire_proto::row::{BackendRow, BackendState, Bucket};
 use vaultaire_proto::settle::settle_backend;
 use vaultaire_proto::{
@@ -15,8 +16,10 @@ use vaultaire_proto::{
 use vaultaire_runtime::grpc::labels::short_backend;
 
 use crate::backends::redundancy::DiskCount;
+use crate::buckets;
 use crate::decommission::needed_sources::NeededSources;
 use crate::decommission::{DecommissionContext, losses, retained_losses};
+use crate::lifecycle::scan::TieredRules;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -80,6 +83,7 @@ pub async fn ensure_allowed(
 
             match blobs {
                 0 if row.state == BackendState::Draining => {
+                    ensure_no_rule_needs(ctx, row, all, &name).await?;
                     ensure_dispensable(ctx, row, &name).await?;
                     ensure_reconciled(ctx, &name).await
                 }
@@ -151,6 +155,37 @@ async fn ensure_room_for_copies(
             )));
         }
     }
+}
+
+/// Without a backend in its tier, a lifecycle rule would queue moves that never end.
+async fn ensure_no_rule_needs(
+    ctx: &DecommissionContext,
+    row: &BackendRow,
+    all: &[BackendRow],
+    name: &str,
+) -> Result<(), Error> {
+    let tier = row.tier();
+    if all.iter().any(|other| other.id != row.id && other.tier() == tier && !other.state.is_gone())
+    {
+        return Ok(());
+    }
+
+    let catalog = ctx.proposer.catalog();
+    for bucket in buckets::all(&ctx.proposer).await? {
+        if bucket.rules.lifecycle == LifecycleState::Absent {
+            continue;
+        }
+
+        let rules = queries::bucket_extras(catalog, FRESH, bucket.id).await?.lifecycle;
+        if TieredRules::of(catalog, &ctx.targets, bucket.id, rules).await?.lead_to(tier) {
+            return Err(Error::Unmet(format!(
+                "backend {name} is the last one of tier {tier}, to which a lifecycle rule of bucket \
+                 {} moves objects: remove that transition, or add another backend to the tier first",
+                bucket.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// A drain moves only the blobs that the metadata knows, and `reconcile` cannot see a removed backend.

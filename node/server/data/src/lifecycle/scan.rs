@@ -63,6 +63,13 @@ impl TieredRules {
         }
         Ok(Self { rules, gaps, received, tiers })
     }
+
+    /// Whether an enabled rule moves objects to a tier.
+    pub fn lead_to(&self, tier: &str) -> bool {
+        let enabled = self.rules.iter().filter(|rule| rule.is_enabled);
+        let transitions = enabled.flat_map(LifecycleRule::all_transitions);
+        transitions.filter_map(|one| self.tiers.get(&one.storage_class)).any(|to| to == tier)
+    }
 }
 
 async fn received_recovery_point(

@@ -26,6 +26,8 @@ use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{BackendId, Consistency, GroupId};
 use vaultaire_router::migration::Migrator;
 use vaultaire_router::pack_tiers::PackTiers;
+use vaultaire_runtime::health::Problem;
+use vaultaire_runtime::health::code::Code;
 use vaultaire_runtime::metrics::GaugeShare;
 use vaultaire_storage::backoff::Backoff;
 
@@ -76,6 +78,10 @@ struct ShardProgress {
     after: u64,
     /// Why an object before this position could not be moved.
     blocked: Option<String>,
+    /// The tiers to which a move before this position cannot go without an operator, each with the reason.
+    blocked_tiers: BTreeMap<String, String>,
+    /// The same for the previous pass over the queue, so that a problem does not disappear during each retry.
+    formerly_blocked_tiers: BTreeMap<String, String>,
     /// When the queue is read from its start again, to retry those objects.
     retry_at: Option<Instant>,
     retry_pause: Duration,
@@ -90,6 +96,8 @@ impl ShardProgress {
         Self {
             after: 0,
             blocked: None,
+            blocked_tiers: BTreeMap::new(),
+            formerly_blocked_tiers: BTreeMap::new(),
             retry_at: None,
             retry_pause: REST_MIN,
             gathering: Gathering::default(),
@@ -117,10 +125,24 @@ impl Mover {
         for _ in 0..ROUNDS_MAX {
             let until = Instant::now() + ROUND_MAX;
             self.round(context, until).await;
+            context.metrics.health.set(self.lane.name(), self.problems());
+
             if Instant::now() < until {
                 return;
             }
         }
+    }
+
+    fn problems(&self) -> Vec<Problem> {
+        let of_shards = self.shards.values().flat_map(|progress| {
+            progress.formerly_blocked_tiers.iter().chain(&progress.blocked_tiers)
+        });
+
+        let problems = BTreeMap::from_iter(of_shards).into_iter().map(|(tier, why)| {
+            let message = format!("objects cannot move to tier {tier}: {why}");
+            Problem::with_next_step(Code::MovesBlocked, tier, &message)
+        });
+        problems.collect()
     }
 
     /// Runs one round. Returns before `until` only if no shard can make progress.
@@ -163,6 +185,8 @@ impl Mover {
         self.filter = Some(filter);
         for progress in self.shards.values_mut() {
             progress.after = 0;
+            progress.blocked_tiers.clear();
+            progress.formerly_blocked_tiers.clear();
         }
     }
 }
@@ -242,6 +266,10 @@ impl ShardProgress {
                 match outcome {
                     MoveOutcome::Finished => {}
                     MoveOutcome::Retry(why) => self.blocked = Some(why),
+                    MoveOutcome::Blocked { tier, why } => {
+                        self.blocked = Some(why.clone());
+                        self.blocked_tiers.insert(tier, why);
+                    }
                     MoveOutcome::Failed(failure) => failed.push((transition, failure)),
                     MoveOutcome::Joins(member, to) => {
                         packs.extend(self.gathering.add(transition, *member, to))
@@ -306,8 +334,11 @@ impl ShardProgress {
     /// Called at the end of the queue. New transitions are appended there. Those that failed are
     /// retried from the start of the queue after a pause.
     fn end(&mut self, shard: GroupId) {
+        self.formerly_blocked_tiers.clear();
+
         if let Some(retry_at) = self.retry_at {
             if retry_at <= Instant::now() {
+                self.formerly_blocked_tiers = std::mem::take(&mut self.blocked_tiers);
                 (self.after, self.blocked, self.retry_at) = (0, None, None);
             }
             return;

@@ -123,6 +123,8 @@ codes! {
         "Check its disk, and delete the directory that `vaultaire info` names.";
     MovesSuspended = "moves_suspended", Error,
         "Fix the cause that the node's log gives with \"is suspended\", then run `vaultaire tier resume`.";
+    MovesBlocked = "moves_blocked", Warning,
+        "Give the tier the backends or the permission that `vaultaire info` names, or send the objects elsewhere with `vaultaire tier move`.";
     ErasureOverdue = "erasure_overdue", Error,
         "The node's log gives the cause with \"erasure is overdue\".";
     WatermarkBlocked = "watermark_blocked", Error,

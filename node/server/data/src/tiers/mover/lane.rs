@@ -27,6 +27,15 @@ impl Lane {
     pub fn is_for_returns(self) -> bool {
         matches!(self, Self::Returns | Self::LargeReturns)
     }
+
+    /// The name under which the lane's mover reports its problems.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::All | Self::Others => "moves",
+            Self::Returns => "returns",
+            Self::LargeReturns => "large-returns",
+        }
+    }
 }
 
 /// A lane with the settings that decide which moves are returns.

@@ -217,6 +217,8 @@ async fn what_cannot_move_yet_stays_and_holds_up_nothing() {
     tiers.open_cold(false);
     tiers.step().await;
     assert_eq!((tiers.left().await, tiers.place("a").await), (1, tiers.world.backend_id()));
+    assert!(tiers.problems().starts_with("objects cannot move to tier cold"));
+
     tiers.open_cold(true);
     tiers.send("b", "cold").await;
     tiers.step().await;
@@ -226,6 +228,7 @@ async fn what_cannot_move_yet_stays_and_holds_up_nothing() {
         tiers.step().await;
     }
     assert_eq!((tiers.left().await, tiers.place("a").await), (0, tiers.cold.id()));
+    assert_eq!(tiers.problems(), "");
 }
 
 #[tokio::test]

@@ -22,7 +22,8 @@ use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, Response};
 use vaultaire_router::migration::Migrator;
 use vaultaire_router::migration::fetch::Fetch;
 use vaultaire_router::pack_tiers::PackTiers;
-use vaultaire_router::place::plan::{BackendStates, Change, Desired, Step};
+use vaultaire_router::place::plan::{BackendStates, Change, Desired, Obstacle, Step};
+use vaultaire_router::place::tier::TierError;
 use vaultaire_storage::backend::BlobAttributes;
 
 use crate::backends::blob_copy::{self, CopySource};
@@ -62,6 +63,8 @@ pub enum MoveOutcome {
     Finished,
     /// The move must wait, for the given reason. Nothing was copied.
     Retry(String),
+    /// As `Retry`, but only an operator can end the wait.
+    Blocked { tier: String, why: String },
     /// The failure counts towards suspending the move.
     Failed(AttemptError),
     /// The object is small, and moves with others in a pack.
@@ -92,7 +95,7 @@ impl ObjectMove<'_> {
             false => None,
         };
         if self.archive.is_some() && rules.is_none() {
-            return Ok(MoveOutcome::Retry(not_allowed(bucket.as_ref())));
+            return Ok(self.blocked(not_allowed(bucket.as_ref())));
         }
         if version.is_original() {
             return Box::pin(self.fetch(bucket, &version)).await;
@@ -113,7 +116,11 @@ impl ObjectMove<'_> {
         for (place, blob) in (0..).zip(blobs_of(version)) {
             match self.plan_blob(place, blob, copies) {
                 Ok(blob_move) => moves.extend(blob_move),
-                Err(why) => return Ok(MoveOutcome::Retry(why)),
+                // Backends that are down or full have problems of their own.
+                Err(Obstacle::Tier(error @ TierError::Away { .. })) => {
+                    return Ok(MoveOutcome::Retry(error.to_string()));
+                }
+                Err(obstacle) => return Ok(self.blocked(obstacle.to_string())),
             }
         }
 
@@ -168,6 +175,10 @@ impl ObjectMove<'_> {
             }
         }
         Ok(MoveOutcome::Finished)
+    }
+
+    fn blocked(&self, why: String) -> MoveOutcome {
+        MoveOutcome::Blocked { tier: self.row.tier.clone(), why }
     }
 
     fn reads_back(&self, blob: &Blob) -> bool {
@@ -339,7 +350,7 @@ impl ObjectMove<'_> {
         place: u32,
         blob: Blob,
         copies: CopyPolicy,
-    ) -> Result<Option<BlobMove>, String> {
+    ) -> Result<Option<BlobMove>, Obstacle> {
         let DataContext { registry, targets, .. } = self.context;
         let desired = Desired { copies, tier: Some(&self.row.tier), ..Desired::default() };
 
@@ -348,7 +359,7 @@ impl ObjectMove<'_> {
             Step::Change(change) | Step::Rebalance(change) => {
                 Ok(Some(BlobMove { place, blob, change }))
             }
-            Step::Wait(obstacle) => Err(obstacle.to_string()),
+            Step::Wait(obstacle) => Err(obstacle),
         }
     }
 
