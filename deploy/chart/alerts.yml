@@ -411,6 +411,13 @@ groups:
         annotations:
           summary: "The objects of named keys cannot be read or written"
           action: "Fix the key manager, or supply a new token with `vaultaire encryption key set-manager`."
+      - alert: VaultaireNamedKeyMissing
+        expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="named_key_missing", cause=""})
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "This site lacks the encryption key {{ $labels.subject }} of another site"
+          action: "Run `vaultaire encryption key create NAME` at this site, or delete the key at the others."
       - alert: VaultaireKeyTokenExpiring
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="key_token_expiring", cause=""})
         for: 5m

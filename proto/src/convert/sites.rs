@@ -155,7 +155,7 @@ choice!(
 wrapped!(SiteAnswer in wire::SiteAnswer, answer);
 record!(
     SiteCondition, "condition of a site",
-    { obstacle, request_problem, blocking_switchover, unapplied_change, encrypts_all, buckets }
+    { obstacle, request_problem, blocking_switchover, unapplied_change, encrypts_all, buckets, key_names }
 );
 record!(SharedName, "name of a shared bucket", { name, lineage });
 record!(VersionRange, "range of versions", { bucket, after, until }, renamed { cutoff: cutoff_ms });

@@ -198,6 +198,8 @@ pub struct SiteCondition {
     /// Whether it encrypts new objects whatever their bucket says.
     pub encrypts_all: bool,
     pub buckets: Vec<SharedBucketLock>,
+    /// Its named encryption keys.
+    pub key_names: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -12,6 +12,8 @@ pub const MEMBER: &str = "member";
 pub const MIRRORS: &str = "mirrors";
 /// The site encrypts all new objects.
 pub const ENCRYPTS_ALL: &str = "encrypts all";
+/// The names of the site's named encryption keys, one on each line.
+pub const KEY_NAMES: &str = "key names";
 /// A [`SiteSecret`].
 pub const SECRET: &str = "secret";
 pub const POLICY: &str = "policy";

@@ -124,6 +124,11 @@ impl SiteEntry {
         SiteMember::decode(&self.value(field::MEMBER)).ok().filter(|_| is_member)
     }
 
+    /// The named encryption keys of the site that this entry describes. An earlier release publishes none.
+    pub fn key_names(&self) -> Vec<String> {
+        String::from_utf8_lossy(&self.value(field::KEY_NAMES)).lines().map(str::to_owned).collect()
+    }
+
     pub fn secret(&self) -> Option<SiteSecret> {
         SiteSecret::decode(&self.value(field::SECRET)).ok()
     }

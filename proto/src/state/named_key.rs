@@ -7,7 +7,7 @@ use crate::row::BucketExtras;
 use crate::row::named_key::{self, NUMBER_MIN, NamedKey, OF_RING};
 use crate::state::context::{ApplyResult, Context};
 use crate::state::key::{self, Prefix};
-use crate::state::rows;
+use crate::state::{rows, site_changes};
 use crate::tables::Reader;
 
 /// All keys, including deleted ones, or the key that currently has this name.
@@ -40,6 +40,7 @@ pub(crate) fn put(context: &mut Context<'_>, new: &NamedKey) -> ApplyResult {
         Some(_) | None => return Err(Rejection::AlreadyExists),
     };
     rows::put(context.tables, key::named_key(&row.name, row.number), &row);
+    site_changes::publish_key_names(context);
     Ok(Response::Done)
 }
 
@@ -54,6 +55,7 @@ pub(crate) fn delete(context: &mut Context<'_>, name: &str) -> ApplyResult {
     }
     let row = NamedKey { is_deleted: true, ..row };
     rows::put(context.tables, key::named_key(name, row.number), &row);
+    site_changes::publish_key_names(context);
     Ok(Response::Done)
 }
 

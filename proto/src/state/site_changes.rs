@@ -6,13 +6,15 @@ use crate::command::changes::BucketChange;
 use crate::id::{BucketId, UserId};
 use crate::level::MIRROR_LEVEL;
 use crate::row::identity::{Entity, SsoAccount};
+use crate::row::named_key::NamedKey;
 use crate::row::{Bucket, User, role};
 use crate::site::entry::{FieldDigest, SiteEntry};
 use crate::site::field;
 use crate::site::membership::SiteMembership;
 use crate::site::subject::{Subject, SubjectKind};
 use crate::state::context::Context;
-use crate::state::{cluster_status, key, rows};
+use crate::state::key::{self, Prefix};
+use crate::state::{cluster_status, rows};
 
 /// A restored site lacks later writes and revocations, so it is filled again like a new one.
 pub(crate) fn set_restored(context: &mut Context<'_>, is_restored: bool) {
@@ -27,6 +29,26 @@ pub(crate) fn set_restored(context: &mut Context<'_>, is_restored: bool) {
 pub(crate) fn fill_if_restored(context: &mut Context<'_>) {
     if rows::site::membership(context.tables).is_some_and(|row| row.is_restored) {
         set_restored(context, true);
+    }
+}
+
+/// Named encryption keys stay local, but clients name them in uploads, so each site must know which ones it lacks.
+pub(crate) fn publish_key_names(context: &mut Context<'_>) {
+    let Some(site) = rows::site::membership(context.tables) else { return };
+    if cluster_status::get(context.tables).command_level < MIRROR_LEVEL {
+        return;
+    }
+
+    let keys: Vec<NamedKey> = rows::all(context.tables, &key::all(Prefix::NamedKey));
+    let names = Vec::from_iter(keys.into_iter().filter(|key| !key.is_deleted).map(|key| key.name));
+    let value = names.join("\n").into_bytes();
+
+    // After a rollback, a write that this site has forgotten is concurrent with its later ones.
+    let mut own = rows::site::get_or_new(context.tables, &SubjectKind::Member.named(&site.name));
+    let is_outdated = own.value(field::KEY_NAMES) != value || own.has_conflict(field::KEY_NAMES);
+    if own.exists() && is_outdated {
+        own.write(field::KEY_NAMES, rows::site::stamp(context), value);
+        rows::site::put(context, own);
     }
 }
 

@@ -104,6 +104,24 @@ def switchover_with_acls(case):
     equal(eu.cli("site", "switchover", "--to", us.name)["is_verified"], True, "the result")
 
 
+def switchover_without_key(case):
+    """Uploads can name any key, so health and a switchover report one that a site lacks."""
+    eu, us = sites = joined(case, "eu", "us", shards=1)
+    for name in ("main", "unused"):
+        eu.cli("encryption", "key", "create", name)
+    settled(*sites)
+
+    eventually(lambda: reports(us, "named_key_missing"), "the problem")
+    check(not reports(eu, "named_key_missing"), "the site with the key reports it")
+    check("encryption key create main" in notes(us), notes(us))
+    eu.refuses("site", "switchover", "--to", "us", "--timeout", "3s", saying=["encryption key create main", "--no-verify"])
+
+    us.cli("encryption", "key", "create", "main")
+    eu.cli("encryption", "key", "delete", "unused")
+    eventually(lambda: "encryption key create" not in notes(us), "the end of the problem")
+    equal(eu.cli("site", "switchover", "--to", "us")["is_verified"], True, "the result")
+
+
 def control_leader(site):
     def find():
         return [node for node in site.nodes if node.run_cli("status")["groups"][0]["role"] == "leader"]

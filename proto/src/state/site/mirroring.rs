@@ -7,7 +7,7 @@ use crate::site::subject::SubjectKind;
 use crate::site::{field, membership};
 use crate::state::context::Context;
 use crate::state::site::rules;
-use crate::state::{cluster_status, rows};
+use crate::state::{cluster_status, rows, site_changes};
 
 /// A new site follows the others, and the first one mirrors.
 pub(super) fn begin(context: &Context<'_>, own: &mut SiteEntry, known: &[SiteEntry]) {
@@ -30,7 +30,7 @@ pub(super) fn turn_on(context: &mut Context<'_>) {
     refresh(context);
 }
 
-/// Publishes whether this site encrypts all objects, and brings the buckets in line with the flags of all.
+/// Publishes how this site encrypts objects, and brings the buckets in line with the flags of all.
 pub(crate) fn refresh(context: &mut Context<'_>) {
     let Some(site) = rows::site::membership(context.tables)
         .filter(|_| rules::supports_mirroring(context.tables))
@@ -45,5 +45,6 @@ pub(crate) fn refresh(context: &mut Context<'_>) {
         rows::site::put(context, own);
     }
 
+    site_changes::publish_key_names(context);
     rules::maintain_all(context);
 }

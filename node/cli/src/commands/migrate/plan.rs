@@ -96,7 +96,7 @@ impl Plan {
         plan.add_identities(session, args, &listed.unwrap_or(selected)).await?;
         plan.add_tier(session, args).await?;
         plan.check_encryption(&ring, args.export_keys.as_deref());
-        plan.add_kms_keys(session, args, &ring).await;
+        plan.add_kms_keys(session, args, &ring).await?;
         plan.check_drives(session, args).await?;
         plan.note_limits(session, args);
 
@@ -350,11 +350,11 @@ impl Plan {
         session: &Session,
         args: &Args,
         ring: &admin::GetKeyRingResponse,
-    ) {
+    ) -> Result<(), Error> {
         let is_minio =
             session.source.capabilities().provider == Provider::Minio || args.has_minio_files();
         if !is_minio || self.buckets.iter().all(BucketPlan::is_finished) {
-            return;
+            return Ok(());
         }
 
         match server_settings::missing_kms_keys(session, ring).await {
@@ -362,7 +362,7 @@ impl Plan {
             Err(note) => self.notes.push(note),
         }
         if self.kms_keys.is_empty() {
-            return;
+            return Ok(());
         }
 
         let is_exported = ring.exported == 0 && args.export_keys.is_some();
@@ -372,6 +372,18 @@ impl Plan {
              them{advice}",
             self.kms_keys
         ));
+
+        let status = session
+            .retry(async |client: Client| client.call(admin::GetSiteStatusRequest {}).await)
+            .await?;
+        if status.sites.len() > 1 {
+            self.notes.push(
+                "KMS keys do not replicate: run `vaultaire encryption key create NAME` for each at \
+                 every other site, and export the keys there"
+                    .to_owned(),
+            );
+        }
+        Ok(())
     }
 
     /// The cutover checks the drives itself, when it searches them.

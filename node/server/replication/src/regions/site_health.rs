@@ -1,6 +1,8 @@
 //! Reports local conditions that make a site serve clients differently from the other sites, and that the replication
 //! backlog does not show.
 
+use std::collections::BTreeMap;
+
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::lifecycle::sites::shared_entry;
@@ -28,7 +30,7 @@ const STALE: Consistency = Consistency::Stale;
 /// The end of a write block that lasts until an operator cancels it.
 const UNTIL_CANCELLED: Option<TimeMs> = Some(TimeMs(u64::MAX));
 
-/// The differences between the sites, and the write blocks, held lifecycle rules and missing keys of shared buckets.
+/// The differences between the sites, and the write blocks, held lifecycle rules and missing keys of this one.
 pub async fn problems(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
     let now = proposer.clock().now();
     let sites = queries::sites(proposer.catalog(), STALE, SiteQuery::Members).await?;
@@ -51,10 +53,13 @@ pub async fn problems(proposer: &Proposer) -> Result<Vec<Problem>, Error> {
         problems.push(Problem::new(Code::WritesBlocked, CLUSTER, describe_block(&row)));
     }
 
+    let keys = key_names(proposer.catalog(), STALE).await?;
+    problems.extend(keys_of_other_sites(&sites, &keys));
+
     for bucket in buckets::all(proposer).await? {
         let mut found = of_bucket(&bucket, now);
         if sites.membership.is_some() {
-            found.extend(missing_key(proposer.catalog(), &bucket).await?);
+            found.extend(missing_default_key(proposer.catalog(), &bucket, &keys).await?);
         }
         if !found.is_empty() && shared_entry(proposer.catalog(), &bucket).await?.is_some() {
             problems.extend(found);
@@ -116,20 +121,50 @@ fn of_bucket(bucket: &Bucket, now: TimeMs) -> Vec<Problem> {
     problems
 }
 
+/// The named encryption keys that uploads can use at this site.
+pub async fn key_names(
+    catalog: &dyn Catalog,
+    consistency: Consistency,
+) -> Result<Vec<String>, Error> {
+    let keys = queries::named_keys(catalog, consistency, None).await?;
+    Ok(keys.into_iter().filter(|key| !key.is_deleted).map(|key| key.name).collect())
+}
+
+/// Any upload can name a key, and no setting shows which ones the clients of another site use.
+fn keys_of_other_sites(sites: &SiteView, own_keys: &[String]) -> Vec<Problem> {
+    let peers = filling::peers(sites);
+    let mut missing = BTreeMap::new();
+    for entry in &sites.entries {
+        let site = &entry.subject.name;
+        if peers.iter().any(|peer| peer.name == *site) {
+            let keys = entry.key_names().into_iter().filter(|key| !own_keys.contains(key));
+            missing.extend(keys.map(|key| (key, site)));
+        }
+    }
+
+    let problems = missing.into_iter().map(|(key, site)| {
+        let message = format!(
+            "this site lacks the encryption key {key} of site {site}, so uploads and replicas that \
+             name it fail: run `vaultaire encryption key create {key}` at this site, and export the keys"
+        );
+        Problem::new(Code::NamedKeyMissing, &key, message)
+    });
+    problems.collect()
+}
+
 /// A bucket's default encryption replicates, but named keys do not.
-async fn missing_key(catalog: &dyn Catalog, bucket: &Bucket) -> Result<Option<Problem>, Error> {
+async fn missing_default_key(
+    catalog: &dyn Catalog,
+    bucket: &Bucket,
+    own_keys: &[String],
+) -> Result<Option<Problem>, Error> {
     if !bucket.rules.encrypts {
         return Ok(None);
     }
 
     let encryption = queries::bucket_extras(catalog, STALE, bucket.id).await?.encryption;
     let key = named_key::name_of(encryption.key_id.as_deref().unwrap_or_default());
-    if ["", OF_RING].contains(&key) {
-        return Ok(None);
-    }
-
-    let keys = queries::named_keys(catalog, STALE, None).await?;
-    if keys.iter().any(|row| row.name == key && !row.is_deleted) {
+    if ["", OF_RING].contains(&key) || own_keys.iter().any(|own| own == key) {
         return Ok(None);
     }
 

@@ -72,6 +72,7 @@ pub async fn of_this_site(ctx: &ReplicationContext) -> Result<SiteCondition, Err
         unapplied_change,
         encrypts_all: status.exported_ring_key > 0 || encrypts_for_sites,
         buckets: locks.collect(),
+        key_names: site_health::key_names(ctx.proposer.catalog(), FRESH).await?,
     })
 }
 

@@ -15,7 +15,7 @@ use vaultaire_proto::site::field;
 use vaultaire_proto::site::membership::SiteMember;
 use vaultaire_proto::site::subject::SubjectKind;
 
-use crate::regions::ReplicationContext;
+use crate::regions::{ReplicationContext, site_health};
 use crate::sites::entries::{self, FRESH, Roster, STALE};
 
 /// A region that has been silent for longer no longer counts as a sender.
@@ -54,9 +54,7 @@ pub async fn all(ctx: &ReplicationContext, others: &[SiteMember]) -> Result<Site
         }
     }
 
-    let mut keys = queries::named_keys(catalog, FRESH, None).await?;
-    keys.retain(|key| !key.is_deleted);
-    Ok(SiteObstacles { buckets: found, key_names: keys.into_iter().map(|key| key.name).collect() })
+    Ok(SiteObstacles { buckets: found, key_names: site_health::key_names(catalog, FRESH).await? })
 }
 
 /// `notes` are the progress reports from regions that are not sites.

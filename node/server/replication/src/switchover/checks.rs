@@ -313,6 +313,11 @@ fn difference(here: &SiteCondition, there: &SiteCondition, to: &str) -> Option<S
             "this site encrypts all new objects, and {to} does not: run `vaultaire encryption export` there"
         ));
     }
+    if let Some(key) = here.key_names.iter().find(|key| !there.key_names.contains(key)) {
+        return Some(format!(
+            "uploads that name the encryption key {key} fail at {to}: run `vaultaire encryption key create {key}` there"
+        ));
+    }
 
     here.buckets.iter().find_map(|own| {
         let name = &own.name;

@@ -165,6 +165,8 @@ codes! {
         "`vaultaire info` names the other region.";
     KeyUnusable = "key_unusable", Critical,
         "Fix the key manager, or supply a new token with `vaultaire encryption key set-manager`.";
+    NamedKeyMissing = "named_key_missing", Warning,
+        "Run `vaultaire encryption key create NAME` at this site, or delete the key at the others.";
     KeyTokenExpiring = "key_token_expiring", Warning,
         "Supply a periodic token with `vaultaire encryption key set-manager`.";
     QuotaNearlyUsed = "quota_nearly_used", Warning,
