@@ -10,7 +10,21 @@ from cluster import ACCESS_KEY, BUCKET
 from failback import becomes_ready, checked, home, stays_unready
 from harness import check
 from site_conflicts import erase_all
-from sites import READ, address, back_up, buckets, join, joined, new_site, notes, outcome, policy, reader, settled, token_of
+from sites import (
+    READ,
+    address,
+    back_up,
+    buckets,
+    join,
+    joined,
+    new_site,
+    notes,
+    outcome,
+    policy,
+    reader,
+    settled,
+    token_of,
+)
 
 
 def reports(site, code):
@@ -378,7 +392,9 @@ def unversioned_migration(case):
 
     adopt = ["adopt", "s3://logs", "--endpoint", source.line.url, *key, "--mode", "own"]
     eu.refuses(*adopt, saying=["site bucket logs --exclude"])
-    eventually(lambda: "site bucket early --exclude" in eu.attempt("adopt", "finish", "early").stderr, "the refusal to finish")
+    eventually(
+        lambda: "site bucket early --exclude" in eu.attempt("adopt", "finish", "early").stderr, "the refusal to finish"
+    )
 
     eu.cli("site", "bucket", "early", "--exclude")
     eu.cli(*migrate, "early", "--cut-over")

@@ -114,7 +114,9 @@ def switchover_without_key(case):
     eventually(lambda: reports(us, "named_key_missing"), "the problem")
     check(not reports(eu, "named_key_missing"), "the site with the key reports it")
     check("encryption key create main" in notes(us), notes(us))
-    eu.refuses("site", "switchover", "--to", "us", "--timeout", "3s", saying=["encryption key create main", "--no-verify"])
+    eu.refuses(
+        "site", "switchover", "--to", "us", "--timeout", "3s", saying=["encryption key create main", "--no-verify"]
+    )
 
     us.cli("encryption", "key", "create", "main")
     eu.cli("encryption", "key", "delete", "unused")
