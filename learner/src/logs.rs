@@ -59,6 +59,7 @@ pub mod stored;
 pub mod tables;
 pub mod times;
 pub mod unlogged;
+pub mod uploads;
 pub mod version_id;
 pub mod versions;
 pub mod locks;

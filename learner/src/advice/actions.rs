@@ -129,7 +129,7 @@ impl Writer<'_> {
         let mut details = match &advice.logged {
             Some(_) => format!("Between {low} and {high} a month in the coming year"),
             None => format!(
-                "In the coming year if nobody reads, and {low} a month if everything is read once a month"
+                "In the coming year if nothing is read or deleted, and {low} a month if everything is read once a month"
             ),
         };
         details += &format!(
@@ -147,6 +147,10 @@ impl Writer<'_> {
                  ones. With those, the saving may be far below this range, or none.",
                 days(logged_days)
             );
+        }
+        if advice.logged.is_none() {
+            details += " An inventory shows no deletions: for objects that your programs delete or \
+                        replace within months, the saving may be none. Pass a log with --log.";
         }
         if !advice.rules.is_empty() && !advice.dropped_rules.is_empty() {
             details += &format!(" The moves of {} end.", advice.dropped_rules.join(", "));
@@ -234,14 +238,14 @@ impl Writer<'_> {
             details += &format!(" Note that {overridden}.");
         }
 
-        // A current rule may already expire the versions by their tags.
-        let has_tag_rule =
-            change.present.rules.iter().any(|rule| rule.tagged_versions_days.is_some());
+        // A current rule may already expire some of the versions, for example by their tags.
+        let has_selective_rule =
+            change.present.rules.iter().any(|rule| rule.selected_versions_days.is_some());
         let title = format!("Delete {}", Beside::of_noncurrent(expirable).in_words());
 
         (expirable.versions > 0).then(|| Action {
             commands: self.set_rules(change.versions_days.is_none().then_some(days)),
-            is_at_most: has_tag_rule || undated_bytes > 0,
+            is_at_most: has_selective_rule || undated_bytes > 0,
             ..Action::new(ActionKind::NoncurrentVersions, title, expirable.month_nanousd, details)
         })
     }
@@ -287,7 +291,13 @@ impl Writer<'_> {
             (true, _) => {
                 // In Terraform, Google's rules are a part of the bucket resource.
                 let moving = format!("# first move what {} holds into your google_storage_bucket", quoted(path));
-                commands.extend((self.provider == Provider::Google).then_some(moving));
+                let merging = format!("# first add the current rules to {}: applied alone, it replaces them", quoted(path));
+
+                if self.provider == Provider::Google {
+                    commands.push(moving);
+                } else if !change.present.is_given || !change.present.rules.is_empty() {
+                    commands.push(merging);
+                }
                 commands.push("terraform apply".to_owned());
             }
             (false, true) => commands.extend(self.buckets().take(1).map(|bucket| self.provider.put_command(bucket, path))),

@@ -155,6 +155,11 @@ impl<'a> Chooser<'a, '_> {
         let mut droppable: BTreeSet<usize> =
             movers.filter(|origin| self.evidence.has_log() && is_known(origin)).collect();
 
+        // Each of Google's files is for one bucket.
+        if buckets.iter().any(|bucket| self.base.present.deletes_by_class(&bucket.name)) {
+            droppable.clear();
+        }
+
         // A noncurrent version keeps its class, so a rule saves more than the forecast of current objects shows.
         for bucket in buckets.iter().filter(|bucket| bucket.is_versioned) {
             for subject in self.subjects(std::slice::from_ref(bucket)).filter(Subject::has_turnover)
@@ -247,11 +252,18 @@ impl<'a> Chooser<'a, '_> {
         let gains = vec![[Worth::default(); SIZES_BYTES.len()]; self.schedules.len()];
         let is_ruled = self.is_ruled(bucket, folder, dropped);
         let mut own = Appraised { gains, unruled: 0.0, is_ruled, picks: Vec::new() };
+        let is_allowed = |schedule: &Schedule| {
+            let is_kept = |origin| !dropped.contains(&origin);
+            self.base.present.takes_transitions(&bucket.name, schedule, is_kept)
+        };
+        let allowed: Vec<bool> = self.schedules.iter().map(is_allowed).collect();
+
         for subject in self.evidence.subjects(&bucket.rules, folder) {
             own.unruled += subject.unruled();
             let (sizes, rest) = (subject.group.sizes, subject.cost(&subject.fate(dropped, &[])));
-            for (gains, schedule) in
-                own.gains.iter_mut().zip(self.schedules).filter(|_| sizes >= self.sizes_min())
+            let each = own.gains.iter_mut().zip(self.schedules).zip(&allowed);
+            for ((gains, schedule), _) in
+                each.filter(|(_, allowed)| **allowed && sizes >= self.sizes_min())
             {
                 gains[sizes] = gains[sizes] + subject.gain((dropped, rest), schedule);
             }

@@ -337,3 +337,43 @@ fn text_gets_a_line_for_compression_and_small_old_objects_one_for_packs() {
     assert_eq!(lines("JSON", 400), [(ActionKind::Packs, 324), (ActionKind::Compression, 263)]);
     assert_eq!(lines("json.gz", 10), []);
 }
+
+fn advise_google(lines: &str, rules: &str, options: Options) -> Advice {
+    let book = books::named("gcs-us-central1").unwrap();
+    let present_rules = LifecycleFile::parse(&format!(r#"{{"rule": [{rules}]}}"#), &book).unwrap();
+
+    Advice::of_log(&read(lines), &book, &Options { present_rules, ..options }).unwrap()
+}
+
+#[test]
+fn no_transition_changes_what_a_rule_for_some_storage_classes_deletes() {
+    let lines = daily(|day| format!("contracts/{day}"));
+    let deleting = |classes: &str| {
+        let condition = format!(r#"{{"age": 900, "matchesStorageClass": [{classes}]}}"#);
+        let rule = format!(r#"{{"action": {{"type": "Delete"}}, "condition": {condition}}}"#);
+        advise_google(&lines, &rule, instant())
+    };
+
+    for classes in [r#""COLDLINE", "ARCHIVE""#, r#""STANDARD""#] {
+        let advice = deleting(classes);
+        assert_eq!(told(&advice), [""; 0], "{classes}");
+        assert!(advice.warnings().concat().contains("which objects the rule deletes"));
+    }
+
+    let of_all = deleting(r#""STANDARD", "NEARLINE", "COLDLINE", "ARCHIVE""#);
+    assert_eq!(told(&of_all).len(), 1);
+}
+
+#[test]
+fn no_transition_exempts_objects_from_a_colder_one() {
+    let lines = daily(|day| format!("contracts/{day}"));
+    let archiving = |classes: &str| {
+        let action = r#"{"type": "SetStorageClass", "storageClass": "ARCHIVE"}"#;
+        let condition = format!(r#"{{"age": 400, "matchesStorageClass": [{classes}]}}"#);
+        let rule = format!(r#"{{"action": {action}, "condition": {condition}}}"#);
+        told(&advise_google(&lines, &rule, instant())).concat()
+    };
+
+    assert!(archiving(r#""STANDARD", "NEARLINE", "COLDLINE""#).contains("LINE"));
+    assert!(!archiving(r#""STANDARD""#).contains("LINE"));
+}

@@ -21,12 +21,26 @@ pub fn available(inputs: Inputs<'_>) -> Vec<Feature> {
 
     features.push(Feature::LifecycleRules);
     let automatic_tier = inputs.book.tiers.iter().position(|tier| tier.native.is_some());
+    let automatic_tier =
+        automatic_tier.filter(|tier| is_safe(inputs, &[Transition { days: 0, tier: *tier }]));
     features.extend(automatic_tier.map(Feature::IntelligentTiering));
 
-    if !age_transitions(inputs).is_empty() {
+    let transitions = age_transitions(inputs);
+    if !transitions.is_empty() && is_safe(inputs, &transitions) {
         features.push(Feature::AgeRule);
     }
     features
+}
+
+/// Whether the rules that stay have the same effect once all objects get these transitions.
+fn is_safe(inputs: Inputs<'_>, transitions: &[Transition]) -> bool {
+    let change = for_all_objects(inputs, transitions, &[]);
+    let is_kept = |origin| !change.dropped.contains(&origin);
+
+    change
+        .buckets
+        .iter()
+        .all(|bucket| change.present.takes_transitions(bucket, transitions, is_kept))
 }
 
 /// The transitions of the common age rule. Empty: the provider has no colder class.

@@ -50,8 +50,13 @@ pub struct FileRule {
     /// After how many days it deletes all noncurrent versions, and aborts all incomplete uploads.
     pub versions_days: Option<u32>,
     pub uploads_days: Option<u32>,
-    /// After how many days it deletes the noncurrent versions that their tags select.
-    pub tagged_versions_days: Option<u32>,
+    /// After how many days it deletes noncurrent versions that it selects by something that logs do not show, such as
+    /// tags. `u32::MAX`: no age is certain to be enough.
+    pub selected_versions_days: Option<u32>,
+    /// The tiers whose objects a condition on the storage class exempts from the rule.
+    pub exempt_tiers: Vec<usize>,
+    /// Whether the storage class of an object decides if the rule deletes it.
+    pub deletes_by_class: bool,
 }
 
 /// A current rule that keeps noncurrent versions for longer than a new one.
@@ -153,8 +158,8 @@ impl LifecycleFile {
             });
             let is_selective = longer.map(|part| part.newer_versions > 0 || part.rule.has_filter());
 
-            let by_tags = rule.tagged_versions_days.filter(|own| *own > days).map(|_| true);
-            let is_selective = is_selective.chain(by_tags).max()?;
+            let by_others = rule.selected_versions_days.filter(|own| *own > days).map(|_| true);
+            let is_selective = is_selective.chain(by_others).max()?;
             Some(LongerRetention { name: &rule.name, is_selective })
         })
     }
@@ -166,6 +171,26 @@ impl LifecycleFile {
         is_needed && !self.longer_retentions(bucket, days).any(|rule| rule.is_selective)
     }
 
+    /// Whether a transition could make a rule delete objects that it keeps today, or keep objects that it deletes.
+    pub fn deletes_by_class(&self, bucket: &str) -> bool {
+        self.configuration(bucket).any(|(_, rule)| rule.deletes_by_class)
+    }
+
+    /// Whether transitions may be added to a bucket without changing which objects its rules delete or move. `is_kept`
+    /// says by its index whether a rule stays.
+    pub fn takes_transitions(
+        &self,
+        bucket: &str,
+        transitions: &[Transition],
+        is_kept: impl Fn(usize) -> bool,
+    ) -> bool {
+        let kept = self.configuration(bucket).filter(|(index, _)| is_kept(*index));
+        let mut exempt_tiers = kept.flat_map(|(_, rule)| &rule.exempt_tiers);
+
+        !self.deletes_by_class(bucket)
+            && !exempt_tiers.any(|tier| transitions.iter().any(|new| new.tier == *tier))
+    }
+
     /// After how many days a bucket's incomplete uploads are aborted.
     pub fn uploads_days(&self, bucket: &str) -> Option<u32> {
         self.configuration(bucket).filter_map(|(_, rule)| rule.uploads_days).min()
@@ -175,7 +200,16 @@ impl LifecycleFile {
         let empty = (self.is_given && self.rules.is_empty()).then(|| {
             "--lifecycle has no rules: if fetching them failed for another reason than that there are none, new rules would replace unknown ones".to_owned()
         });
-        empty.into_iter().chain(self.rules.iter().flat_map(|rule| {
+        let by_class = self.rules.iter().filter(|rule| rule.deletes_by_class).map(|rule| {
+            format!(
+                "no change of transitions is recommended in the bucket with the rule {:?}, because \
+                 that would change which objects the rule deletes: to get advice, replace its \
+                 matchesStorageClass with matchesPrefix",
+                rule.name
+            )
+        });
+
+        empty.into_iter().chain(by_class).chain(self.rules.iter().flat_map(|rule| {
             let told = |what| {
                 format!(
                     "of the present rules, {} {what}: this is not included in the figures",

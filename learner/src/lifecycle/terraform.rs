@@ -22,7 +22,7 @@ pub fn resources(provider: Provider, change: &Change) -> String {
 
 fn amazon(change: &Change) -> String {
     let mut text = String::from(
-        "# A bucket has one lifecycle configuration. If there is one already, add these rules to it.\n",
+        "# A bucket has one lifecycle configuration. If there is one already, add these rules to it.\n# This file lacks the current rules, and replaces them if it is applied alone.\n",
     );
     for bucket in &change.buckets {
         let mut namer = change.namer(Provider::Amazon, bucket);
@@ -76,7 +76,7 @@ fn amazon_moves(rule: &NewRule) -> String {
 
 fn azure(change: &Change) -> String {
     let mut text = String::from(
-        "# An account has one policy. If there is one already, add these rules to it.\nresource \"azurerm_storage_management_policy\" \"colder\" {\n  storage_account_id = azurerm_storage_account.this.id # the account of the containers\n",
+        "# An account has one policy. If there is one already, add these rules to it.\n# This file lacks the current rules, and replaces them if it is applied alone.\nresource \"azurerm_storage_management_policy\" \"colder\" {\n  storage_account_id = azurerm_storage_account.this.id # the account of the containers\n",
     );
     let mut namer = change.namer(Provider::Azure, "");
     let mut rule = |name: &str, paths: &[String], (block, fields): (&str, String)| {

@@ -3,7 +3,7 @@
 //! and `StorageDelete`. A container counts as a bucket.
 //!
 //! - A read records the bytes sent and a write the bytes received, but no record has the size of a blob. Other
-//!   sizes come from an inventory or from reads.
+//!   sizes come from an inventory, from the blocks of an upload or from reads.
 
 use std::net::SocketAddr;
 
@@ -60,6 +60,28 @@ const OPERATIONS_WITHOUT_EFFECT: &str = "\
     ReleaseBlobLease RenewBlobLease SetBlobMetadata SetBlobProperties SetBlobTags SetBlobTier \
     SetContainerACL SetContainerMetadata";
 
+impl ResourceRecord {
+    fn is_done(&self) -> bool {
+        self.status.0.is_some_and(|status| (200..300).contains(&status))
+    }
+
+    fn container_and_blob(&self) -> Option<(&str, &str)> {
+        let path = self.properties.key.as_deref()?.trim_matches('"').trim_start_matches('/');
+        let mut parts = path.splitn(3, '/').skip(1);
+
+        Some((parts.next().unwrap_or_default(), parts.next().unwrap_or_default()))
+    }
+
+    fn add_request(&self, name: &str, log: &mut LogBuilder) {
+        let request = ParsedRequest::named(name, self.time.as_deref(), self.request.as_deref());
+        let Some(request) = request else { return };
+
+        let (container, blob) =
+            self.container_and_blob().filter(|_| self.is_done()).unwrap_or_default();
+        log.add_request(request.of_key(container, blob, self.properties.received.0.unwrap_or(0)));
+    }
+}
+
 impl LogRecord for ResourceRecord {
     const KIND: &'static str = "a log of Azure Blob Storage";
 
@@ -71,9 +93,7 @@ impl LogRecord for ResourceRecord {
             "PutBlockList" | "CopyBlob" => (LoggedOperation::Put, None, None),
             "DeleteBlob" => (LoggedOperation::Delete, None, None),
             name if OPERATIONS_WITHOUT_EFFECT.split(' ').any(|known| known == name) => {
-                let request =
-                    ParsedRequest::named(name, self.time.as_deref(), self.request.as_deref());
-                request.into_iter().for_each(|request| log.add_request(request));
+                self.add_request(name, log);
                 log.count_ignored();
                 return Ok(());
             }
@@ -82,21 +102,24 @@ impl LogRecord for ResourceRecord {
                 return Ok(());
             }
         };
-        if !self.status.0.is_some_and(|status| (200..300).contains(&status)) {
+        if !self.is_done() {
             log.count_ignored();
             return Ok(());
         }
+        if name == "PutBlockList" {
+            self.add_request(name, log);
+        }
+
         let client = self.client.as_deref().and_then(|client| client.parse::<SocketAddr>().ok());
         if let Some((bytes, client)) = sent_bytes.zip(client) {
             log.count_sent(bytes, Some(client.ip()));
         }
-        let path = self.properties.key.as_deref().ok_or("it has no objectKey")?;
-        let mut parts = path.trim_matches('"').trim_start_matches('/').splitn(3, '/').skip(1);
+        let (bucket, key) = self.container_and_blob().ok_or("it has no objectKey")?;
         let at_s = self.time.as_deref().and_then(times::of_iso_8601);
         let found = ParsedAccess {
             at_s: at_s.ok_or("its time is invalid")?,
-            bucket: parts.next().unwrap_or_default(),
-            key: parts.next().unwrap_or_default(),
+            bucket,
+            key,
             operation,
             size_bytes,
             sent_bytes,

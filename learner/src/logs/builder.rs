@@ -290,7 +290,7 @@ impl LogBuilder {
         };
         let (first_s, last_s) = spanning(self.request_times_s, times_s);
         let mut requests = self.request_sums;
-        self.requests.sum_up(&mut requests)?;
+        let uploads = self.requests.sum_up(&mut requests)?;
         if is_most(stats.garbage, stats.lines) {
             return Err(garbage_error(path, stats, self.first_garbage_reason));
         }
@@ -328,7 +328,11 @@ impl LogBuilder {
                 first.operation == LoggedOperation::Delete && first.size_bytes().is_none()
             };
             vanished.extend(accesses.first().is_some_and(is_unsized).then_some(object));
-            sizes::fill_in(&mut accesses, stored.size_bytes(object), dialect, &mut stats);
+            let stored_bytes = stored.size_bytes(object);
+            sizes::take_from_parts(&mut accesses, stored_bytes, |at_s| {
+                uploads.bytes(bucket, key, at_s)
+            });
+            sizes::fill_in(&mut accesses, stored_bytes, dialect, &mut stats);
             stats.count_oddities(&accesses);
             if dialect == LogDialect::Provider {
                 ranges::fold(&mut accesses);

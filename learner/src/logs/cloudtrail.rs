@@ -3,7 +3,7 @@
 //! - An event with an error code has failed. "Not modified" is not recorded as such; it appears as
 //!   a successful request that sent no bytes.
 //! - Events do not contain an object's size, but a PUT says how much was received. Other sizes come
-//!   from an inventory or from reads.
+//!   from an inventory, from the parts of an upload or from reads.
 //! - `DeleteObjects` does not list its keys, so these objects seem to exist still.
 
 pub mod record;
@@ -18,7 +18,7 @@ use crate::logs::cloudtrail::record::EventRecord;
 use crate::logs::duplicates::RequestId;
 use crate::logs::json::LogRecord;
 use crate::logs::keys::{self, Plus};
-use crate::logs::requests::{self, ParsedRequest, ParsedUpload, RequestKind};
+use crate::logs::requests::{self, ParsedRequest, ParsedUpload};
 use crate::logs::times;
 use crate::logs::version_id::VersionId;
 
@@ -152,8 +152,7 @@ fn add_other_costs(
             .for_each(|to| log.count_sent(record.additional.bytes_out.0.unwrap_or(0), to));
     }
     let kind = match effect {
-        EventEffect::Nothing => requests::kind_by_name(event),
-        EventEffect::Assemble => Some(RequestKind::Complete),
+        EventEffect::Nothing | EventEffect::Assemble => requests::kind_by_name(event),
         _ => None,
     };
     let Some((kind, at_s)) = kind.zip(record.time.as_deref().and_then(times::of_iso_8601)) else {

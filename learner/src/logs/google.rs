@@ -2,7 +2,7 @@
 //! logs"): tables with a header, which may get more columns.
 //!
 //! - A read records the bytes sent and a write the bytes received, but no line has the size of an object. Other
-//!   sizes come from an inventory or from reads.
+//!   sizes come from an inventory, from the parts of an upload or from reads.
 //! - What a request does follows from its method and its address, as the column for it may be empty.
 
 use csv::StringRecord;
@@ -83,6 +83,23 @@ fn take_row(
         effect if agent == RULES_AGENT && effect != RequestEffect::Delete => RequestEffect::Nothing,
         effect => effect,
     };
+    let key = keys::decoded(object, Plus::Itself);
+
+    let kind = match effect {
+        RequestEffect::Nothing => other_kind(method, uri, object),
+        RequestEffect::Assemble => upload_kind(method, uri),
+        _ => None,
+    };
+    let kind = kind.filter(|_| is_done && agent != RULES_AGENT);
+    if let Some((kind, at_us)) = kind.zip(number(time).ok().flatten()) {
+        let part_bytes =
+            if kind == RequestKind::Part { byte_count(received_format, received)? } else { None };
+
+        let id = RequestId::of(request);
+        let request = ParsedRequest { at_s: at_us / 1_000_000, kind, id, upload: None };
+        log.add_request(request.of_key(bucket, &key, part_bytes.unwrap_or(0)));
+    }
+
     let (operation, size_bytes, sent_bytes) = match effect {
         RequestEffect::Read => (LoggedOperation::Get, None, byte_count(sent_format, sent)?),
         RequestEffect::Write => {
@@ -91,11 +108,6 @@ fn take_row(
         RequestEffect::Assemble => (LoggedOperation::Put, None, None),
         RequestEffect::Delete => (LoggedOperation::Delete, None, None),
         RequestEffect::Nothing => {
-            let kind = other_kind(method, uri, object).filter(|_| is_done && agent != RULES_AGENT);
-            if let Some((kind, at_us)) = kind.zip(number(time).ok().flatten()) {
-                let (at_s, id) = (at_us / 1_000_000, RequestId::of(request));
-                log.add_request(ParsedRequest { at_s, kind, id, upload: None });
-            }
             log.count_ignored();
             return Ok(());
         }
@@ -108,7 +120,7 @@ fn take_row(
     let found = ParsedAccess {
         at_s: number(time)?.ok_or("it has no time")? / 1_000_000,
         bucket,
-        key: &keys::decoded(object, Plus::Itself),
+        key: &key,
         operation,
         size_bytes,
         sent_bytes,
@@ -160,10 +172,22 @@ fn effect(method: &str, uri: &str) -> RequestEffect {
 fn other_kind(method: &str, uri: &str, object: &str) -> Option<RequestKind> {
     let path = uri.split('?').next().unwrap_or_default();
     let lists = object.is_empty() && (path.ends_with("/o") || !path.contains("/storage/v1/"));
-    match method {
+    upload_kind(method, uri).or(match method {
         "GET" if lists => Some(RequestKind::List),
         "GET" | "HEAD" => Some(RequestKind::Look),
         "PUT" | "POST" | "PATCH" => Some(RequestKind::Change),
+        _ => None,
+    })
+}
+
+/// The step of a multipart upload of the XML API. None: the request belongs to no such upload.
+fn upload_kind(method: &str, uri: &str) -> Option<RequestKind> {
+    keys::query_value(uri, "uploadId")?;
+
+    match method {
+        "PUT" => Some(RequestKind::Part),
+        "POST" => Some(RequestKind::Complete),
+        "DELETE" => Some(RequestKind::Abort),
         _ => None,
     }
 }

@@ -2,7 +2,7 @@
 //! Service"): a JSON object for each request.
 //!
 //! - A read records the bytes sent and a write the bytes received, but no record has the size of an object. Other
-//!   sizes come from an inventory or from reads.
+//!   sizes come from an inventory, from the parts of an upload or from reads.
 //! - An upload in chunks is received with a signature for each of them. Its own size is in a header.
 
 use serde::Deserialize;
@@ -86,6 +86,23 @@ const CALLS_WITHOUT_EFFECT: &str = "\
     PutObjectRetention PutObjectTagging";
 
 impl AuditRecord {
+    fn is_done(&self) -> bool {
+        self.api.status.0.is_some_and(|status| (200..300).contains(&status))
+    }
+
+    fn body_bytes(&self) -> Option<u64> {
+        self.header.content_length.0.or(self.api.received.0)
+    }
+
+    fn add_request(&self, name: &str, log: &mut LogBuilder) {
+        let request = ParsedRequest::named(name, self.time.as_deref(), self.request.as_deref());
+        let Some(request) = request else { return };
+
+        let object = self.api.bucket.as_deref().zip(self.api.object.as_deref());
+        let (bucket, key) = object.filter(|_| self.is_done()).unwrap_or_default();
+        log.add_request(request.of_key(bucket, key, self.body_bytes().unwrap_or(0)));
+    }
+
     /// The access of an object without any number of bytes.
     fn access<'a>(
         &'a self,
@@ -114,7 +131,6 @@ impl LogRecord for AuditRecord {
     fn add_to(&self, log: &mut LogBuilder, line: u64) -> Result<(), &'static str> {
         let name = self.api.name.as_deref().ok_or("it has no api.name")?;
         let access = |operation| self.access(operation, &self.api.object, line);
-        let is_done = self.api.status.0.is_some_and(|status| (200..300).contains(&status));
         let created = self.response.id.as_deref().and_then(VersionId::of);
         let delete = |log: &mut LogBuilder, deletion, version: Option<&str>| match version {
             None | Some("") => log.add_write(deletion, created),
@@ -123,9 +139,7 @@ impl LogRecord for AuditRecord {
 
         match name {
             name if CALLS_WITHOUT_EFFECT.split(' ').any(|known| known == name) => {
-                let request =
-                    ParsedRequest::named(name, self.time.as_deref(), self.request.as_deref());
-                request.into_iter().for_each(|request| log.add_request(request));
+                self.add_request(name, log);
                 log.count_ignored();
             }
             "GetObject"
@@ -134,7 +148,7 @@ impl LogRecord for AuditRecord {
             | "CompleteMultipartUpload"
             | "DeleteObject"
             | "DeleteMultipleObjects"
-                if !is_done =>
+                if !self.is_done() =>
             {
                 log.count_ignored();
             }
@@ -143,13 +157,15 @@ impl LogRecord for AuditRecord {
                 log.add_access(ParsedAccess { sent_bytes, ..access(LoggedOperation::Get)? })?;
             }
             "PutObject" => {
-                let size_bytes = self.header.content_length.0.or(self.api.received.0);
+                let size_bytes = self.body_bytes();
                 log.add_write(
                     ParsedAccess { size_bytes, ..access(LoggedOperation::Put)? },
                     created,
                 )?;
             }
-            "CopyObject" | "CompleteMultipartUpload" => {
+            "CopyObject" => log.add_write(access(LoggedOperation::Put)?, created)?,
+            "CompleteMultipartUpload" => {
+                self.add_request(name, log);
                 log.add_write(access(LoggedOperation::Put)?, created)?
             }
             "DeleteObject" => {

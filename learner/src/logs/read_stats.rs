@@ -153,7 +153,9 @@ impl ReadStats {
         }
         if self.sizeless > 0 {
             warnings.push(format!(
-                "{} accesses were left out, because the object size is unknown; an inventory may provide it",
+                "{} accesses were left out, because the object size is unknown; the costs are too low \
+                 and the savings may be too high, unless you add inventories that list these objects, \
+                 such as one from the start of the log",
                 self.sizeless
             ));
         }

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, HashSet};
 use std::io::{self, Read};
 
 use vaultaire_proto::prices::calendar::DAY_S;
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::error::Error;
 use crate::logs::duplicates::RequestId;
 use crate::logs::times;
+use crate::logs::uploads::{CompletedUpload, CompletedUploads, name_hash};
 use crate::spill::sorter::Sorter;
 use crate::spill::{Record, read_array};
 
@@ -57,7 +58,8 @@ pub struct ParsedRequest<'a> {
 pub struct ParsedUpload<'a> {
     pub bucket: &'a str,
     pub key: &'a str,
-    /// Empty if a lifecycle rule aborted the upload.
+    /// Empty if a lifecycle rule aborted the upload, or if only its size is of interest. The parts then belong to the
+    /// next completion of their key, and never count as an incomplete upload.
     pub id: &'a [u8],
     pub part_bytes: u64,
 }
@@ -119,13 +121,14 @@ impl RequestSorter {
     pub fn push(&mut self, request: ParsedRequest<'_>, bucket: u32) -> Result<(), Error> {
         let ParsedRequest { at_s, kind, id, upload } = request;
         let (name, upload, bytes) = upload.map_or((0, 0, 0), |upload| {
-            let name = xxh3_64_with_seed(upload.key.as_bytes(), bucket.into());
+            let name = name_hash(bucket, upload.key);
             (name, if upload.id.is_empty() { 0 } else { xxh3_64(upload.id) }, upload.part_bytes)
         });
         self.0.push(Request { name, at_s, kind, id, bucket, upload, bytes })
     }
 
-    pub fn sum_up(self, sums: &mut OtherRequests) -> Result<(), Error> {
+    pub(super) fn sum_up(self, sums: &mut OtherRequests) -> Result<CompletedUploads, Error> {
+        let mut completed = CompletedUploads::default();
         let (mut open, mut before) = (OpenUploads::default(), None::<Request>);
         for request in self.0.finish()? {
             let request = request?;
@@ -137,15 +140,20 @@ impl RequestSorter {
                 std::mem::take(&mut open).leave(sums);
             }
             *sums.counts.entry((request.at_s / DAY_S, request.kind)).or_default() += 1;
-            open.add(request, sums);
+            open.add(request, sums, &mut completed);
         }
         open.leave(sums);
-        Ok(())
+        Ok(completed)
     }
 }
 
 impl OpenUploads {
-    fn add(&mut self, request: Request, sums: &mut OtherRequests) {
+    fn add(
+        &mut self,
+        request: Request,
+        sums: &mut OtherRequests,
+        completed: &mut CompletedUploads,
+    ) {
         let is_meant = |parts: &Vec<Request>| [0, parts[0].upload].contains(&request.upload);
         match (request.kind, self.parts.iter().position(is_meant)) {
             (RequestKind::List | RequestKind::Look | RequestKind::Change, _) => {}
@@ -160,8 +168,16 @@ impl OpenUploads {
             }
             (RequestKind::Complete | RequestKind::Abort, place) => {
                 self.ended.extend((request.upload != 0).then_some(request.upload));
-                let parts = place.map(|place| self.parts.remove(place));
-                if let Some(parts) = parts.filter(|_| request.kind == RequestKind::Abort) {
+                let Some(parts) = place.map(|place| self.parts.remove(place)) else { return };
+
+                if request.kind == RequestKind::Complete {
+                    let bytes = parts.iter().map(|part| part.bytes).fold(0, u64::saturating_add);
+                    completed.push(CompletedUpload {
+                        name: request.name,
+                        at_s: request.at_s,
+                        bytes,
+                    });
+                } else if parts[0].upload != 0 {
                     sums.add_loose(&parts, Some(request.at_s));
                 }
             }
@@ -175,6 +191,10 @@ impl OpenUploads {
 
 impl OtherRequests {
     fn add_open(&mut self, parts: &[Request]) {
+        if parts[0].upload == 0 {
+            return;
+        }
+
         let begun = (parts[0].bucket, parts[0].at_s.next_multiple_of(DAY_S));
         *self.open_uploads.entry(begun).or_default() += 1;
         self.add_loose(parts, None);
@@ -228,12 +248,24 @@ impl ParsedRequest<'static> {
     }
 }
 
+impl ParsedRequest<'_> {
+    /// Assigns a part, a completion or an abort to the uploads of a key. Other requests stay unchanged.
+    pub fn of_key<'a>(self, bucket: &'a str, key: &'a str, part_bytes: u64) -> ParsedRequest<'a> {
+        let Self { at_s, kind, id, .. } = self;
+        let upload = ParsedUpload { bucket, key, id: &[], part_bytes };
+
+        let is_of_upload = kind >= RequestKind::Part && !bucket.is_empty();
+        ParsedRequest { at_s, kind, id, upload: is_of_upload.then_some(upload) }
+    }
+}
+
 /// The billing category of a request that is not an access, by its name in CloudTrail, MinIO or Azure. None: it is
 /// free.
 pub fn kind_by_name(name: &str) -> Option<RequestKind> {
     let begins = |words: &[&str]| words.iter().any(|word| name.starts_with(word));
     match name {
         "UploadPart" | "PutObjectPart" | "PutBlock" => Some(RequestKind::Part),
+        "CompleteMultipartUpload" | "PutBlockList" => Some(RequestKind::Complete),
         "AbortMultipartUpload" => Some(RequestKind::Abort),
         _ if begins(&["List"]) => Some(RequestKind::List),
         _ if begins(&["Head", "Get"]) => Some(RequestKind::Look),

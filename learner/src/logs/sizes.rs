@@ -1,5 +1,5 @@
 //! Fills in missing object sizes. All accesses to a version share one size, which any of them may
-//! contain. Otherwise it comes from an inventory, or else the largest read is taken.
+//! contain. Otherwise it comes from an inventory, from the parts of its upload, or from the largest read.
 
 use crate::logs::access::{Access, ByteCount, LoggedOperation};
 use crate::logs::read_options::LogDialect;
@@ -13,10 +13,6 @@ pub fn fill_in(
     dialect: LogDialect,
     stats: &mut ReadStats,
 ) {
-    // A version ends with a DELETE or before the next version.
-    let continues = |one: &Access, next: &Access| {
-        one.operation != LoggedOperation::Delete && !next.operation.begins()
-    };
     let mut versions = accesses.chunk_by_mut(continues).peekable();
     let mut is_first = true;
     while let Some(version) = versions.next() {
@@ -32,6 +28,34 @@ pub fn fill_in(
         is_first &= version[0].requests == 0;
     }
     accesses.retain(|access| access.requests > 0);
+}
+
+/// Gives each multipart upload without a known size the sum of its parts, which `uploaded_bytes` finds by the time of
+/// its completion.
+pub fn take_from_parts(
+    accesses: &mut [Access],
+    stored_bytes: Option<u64>,
+    uploaded_bytes: impl Fn(u64) -> Option<u64>,
+) {
+    let mut versions = accesses.chunk_by_mut(continues).peekable();
+
+    while let Some(version) = versions.next() {
+        let is_listed = stored_bytes.is_some() && versions.peek().is_none();
+        let is_upload = version[0].operation == LoggedOperation::Put;
+        if !is_upload || is_listed || size_bytes(version).is_some() {
+            continue;
+        }
+
+        // The first parts may be older than the log.
+        let reads = version.iter().filter_map(Access::sent_bytes);
+        let bytes = uploaded_bytes(version[0].at_s()).map(|bytes| reads.fold(bytes, u64::max));
+        version[0].size = ByteCount::new(bytes);
+    }
+}
+
+/// A version ends with a DELETE or before the next version.
+fn continues(one: &Access, next: &Access) -> bool {
+    one.operation != LoggedOperation::Delete && !next.operation.begins()
 }
 
 fn size_bytes(version: &[Access]) -> Option<u64> {

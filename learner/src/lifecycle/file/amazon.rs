@@ -57,7 +57,9 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     }
     let expiration = found.noncurrent_version_expiration;
     if filter.tag.is_some() || !filter.tags.is_empty() {
-        rule.tagged_versions_days = expiration.days;
+        let keeps_newest = expiration.newer_noncurrent_versions.is_some_and(|count| count > 0);
+        rule.selected_versions_days = if keeps_newest { Some(u32::MAX) } else { expiration.days };
+
         let acts =
             acts || expiration.days.is_some() || !found.noncurrent_version_transitions.is_empty();
         rule.unpriced

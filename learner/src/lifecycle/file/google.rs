@@ -10,6 +10,7 @@ use vaultaire_proto::prices::Book;
 use crate::lifecycle::Rule;
 use crate::lifecycle::file::FileRule;
 use crate::lifecycle::noncurrent::{AgeFrom, NoncurrentRule};
+use crate::pricing::idle_price;
 
 #[derive(Debug, Deserialize)]
 struct GoogleRule {
@@ -33,40 +34,86 @@ struct Condition {
     is_live: Option<bool>,
     days_since_noncurrent_time: Option<u32>,
     num_newer_versions: Option<u32>,
-    /// Users typically list the classes that an object passes through anyway.
     matches_storage_class: Vec<String>,
     #[serde(flatten)]
     others: BTreeMap<String, Value>,
 }
 
+impl Condition {
+    /// The days after which the rule deletes a noncurrent version that it matches. `u32::MAX`: that also depends on a
+    /// date or on the number of versions.
+    fn versions_days(&self) -> u32 {
+        let is_by_age = self.num_newer_versions.is_none()
+            && self.others.keys().all(|name| name == "matchesSuffix");
+
+        match is_by_age {
+            true => self.age.max(self.days_since_noncurrent_time).unwrap_or(0),
+            false => u32::MAX,
+        }
+    }
+
+    /// The tiers from which an action would apply, were it not for `matchesStorageClass`.
+    fn exempt_tiers(&self, action: &Action, book: &Book) -> Vec<usize> {
+        if self.matches_storage_class.is_empty() {
+            return Vec::new();
+        }
+
+        let target = action.storage_class.as_ref();
+        let target = book
+            .tiers
+            .iter()
+            .find(|tier| target.is_some_and(|class| class.eq_ignore_ascii_case(&tier.name)));
+
+        let exempt = book.tiers.iter().enumerate().filter(|(_, tier)| {
+            let is_listed = self
+                .matches_storage_class
+                .iter()
+                .any(|class| class.eq_ignore_ascii_case(&tier.name));
+            let is_warmer = target.is_none_or(|target| idle_price(tier) > idle_price(target));
+
+            tier.native.is_none() && is_warmer && !is_listed
+        });
+        exempt.map(|(index, _)| index).collect()
+    }
+}
+
 pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     let GoogleRule { action, condition } = GoogleRule::deserialize(value)?;
-    let days = condition.age.unwrap_or(0);
+    let days = condition.days_since_noncurrent_time.or(condition.age).unwrap_or(0);
+    let deletes = action.kind == "Delete";
+    let exempt_tiers = condition.exempt_tiers(&action, book);
+
     let mut rule = FileRule {
         name: format!(
             "{} after {days} days",
             action.storage_class.as_ref().unwrap_or(&action.kind)
         ),
         written: value.clone(),
+        deletes_by_class: deletes && !exempt_tiers.is_empty(),
+        exempt_tiers,
         ..FileRule::default()
     };
     let is_of_noncurrent = condition.is_live == Some(false)
         || condition.days_since_noncurrent_time.is_some()
         || condition.num_newer_versions.is_some();
     let is_of_all = condition.matches_prefix.is_empty();
-    let days = condition.days_since_noncurrent_time.unwrap_or(days);
+
+    let is_selective = rule.deletes_by_class || !condition.others.is_empty();
+    if deletes && is_selective && condition.is_live != Some(true) {
+        rule.selected_versions_days = Some(condition.versions_days());
+    }
 
     let mut part = Rule::default();
     match (action.kind.as_str(), &action.storage_class, condition.others.keys().next()) {
         (_, _, Some(other)) => rule.unpriced.push(format!("has the condition {other}")),
+        _ if rule.deletes_by_class => {
+            rule.unpriced.push("is for some storage classes only".to_owned());
+        }
         ("Delete", ..) if is_of_noncurrent => {
             rule.versions_days = is_of_all.then_some(days);
             part.expires_days = Some(days);
         }
-        ("Delete", ..) if condition.matches_storage_class.is_empty() => {
-            part.expires_days = Some(days)
-        }
-        ("Delete", ..) => rule.unpriced.push("is for some storage classes only".to_owned()),
+        ("Delete", ..) => part.expires_days = Some(days),
         (_, Some(class), _) => part.transitions.extend(rule.transition(book, days, class)),
         _ => rule.uploads_days = is_of_all.then_some(days),
     }

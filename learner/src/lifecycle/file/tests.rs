@@ -91,3 +91,24 @@ fn what_are_no_rules_is_refused_with_the_command_that_prints_them() {
     }
     assert!(LifecycleFile::parse("\n", &book).unwrap().rules.is_empty());
 }
+
+#[test]
+fn a_google_rule_that_keeps_some_versions_longer_prevents_an_expiration_of_all() {
+    let book = books::named("gcs-us-central1").unwrap();
+    let takes_expiration = |condition: Value| {
+        let text = json!({ "rule": [{ "action": { "type": "Delete" }, "condition": condition }] });
+        LifecycleFile::parse(&text.to_string(), &book).unwrap().takes_expiration("b", 30)
+    };
+
+    for longer in [
+        json!({ "daysSinceNoncurrentTime": 2555, "matchesSuffix": [".pdf"] }),
+        json!({ "daysSinceNoncurrentTime": 2555, "matchesStorageClass": ["ARCHIVE"] }),
+        json!({ "numNewerVersions": 9, "matchesSuffix": [".pdf"] }),
+        json!({ "daysSinceCustomTime": 1 }),
+    ] {
+        assert!(!takes_expiration(longer.clone()), "{longer}");
+    }
+
+    assert!(takes_expiration(json!({ "age": 1, "matchesSuffix": [".tmp"] })));
+    assert!(takes_expiration(json!({ "age": 900, "isLive": true, "matchesSuffix": [".pdf"] })));
+}
