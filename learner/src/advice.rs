@@ -70,10 +70,13 @@ use crate::options::Options;
 use crate::pricing::Mover;
 use crate::provider::Provider;
 use crate::report::{Bill, per_month};
-use crate::text::{days, size};
+use crate::text::{days, money, size};
 
 /// Without a log, younger objects are not moved to tiers with retrieval fees, because most reads are of new objects.
 const UNLOGGED_DAYS_MIN: u32 = 30;
+
+/// A cost that the figures omit gets a warning if it may exceed this part of the bill.
+const SURCHARGE_PART: i128 = 20;
 
 /// The complete advice. Money is in nano-dollars.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -136,6 +139,9 @@ pub struct Logged {
     /// The bytes that the log writes and nothing deletes, but that the inventory lacks. None: hardly any.
     #[serde(skip)]
     pub unlisted_bytes: Option<u128>,
+    /// The most that HEAD and similar requests could cost in addition in a month, after transitions.
+    #[serde(skip)]
+    pub metadata_surcharge_nanousd: i128,
 }
 
 /// The monthly cost of the objects: averaged over the log, or as an inventory lists them.
@@ -172,6 +178,13 @@ impl Advice {
         let (window, today) = (survey.window, Bill::of(&found.today, &log.names)?);
         advice.objects = log.accesses.objects() + log.unlogged.objects;
         advice.paid.month_nanousd = per_month(today.total_nanousd, window.days());
+
+        // The hosting comparison may also recommend the common age rule.
+        let common = Lifecycle::common(book, &options.allowed(book));
+        let transitions = common.rules.iter().flat_map(|rule| &rule.transitions);
+        let transitions = transitions.chain(plan.picks.iter().flat_map(|pick| pick.schedule));
+        let tiers = transitions.map(|transition| transition.tier);
+
         advice.logged = Some(Logged {
             charge_from: window.from_s,
             until: window.until_s,
@@ -179,6 +192,7 @@ impl Advice {
             rules_saving_nanousd,
             ends_in_burst: found.ends_in_burst(window),
             unlisted_bytes: found.unlisted_bytes(),
+            metadata_surcharge_nanousd: besides::metadata_surcharge_month(&survey, tiers),
         });
         let mut besides = Besides::new(&survey, &found.sent_bytes);
         besides.add_noncurrent_versions(noncurrent.all, noncurrent_ledger);
@@ -345,6 +359,16 @@ impl Advice {
         let mut warnings = self.log.warnings();
         warnings.extend(self.change.present.warnings());
         warnings.extend(self.change.warnings());
+
+        let surcharge = self.logged.as_ref().map_or(0, |logged| logged.metadata_surcharge_nanousd);
+        if self.rules_provider.is_some() && surcharge * SURCHARGE_PART > self.paid.month_nanousd {
+            warnings.push(format!(
+                "HEAD and similar requests cost more in colder classes, and no saving includes that: \
+                 if they go to objects that a rule moves, subtract up to {} a month",
+                money(surcharge)
+            ));
+        }
+
         for class in &self.unpriced_classes {
             warnings.push(format!(
                 "{} objects are in {}, which {} does not have; they are priced as in {}",

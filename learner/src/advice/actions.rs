@@ -148,6 +148,10 @@ impl Writer<'_> {
                 days(logged_days)
             );
         }
+        if advice.logged.is_some() && advice.log.reads == 0 {
+            details += " The log has no read at all. If reads are not logged, the rules may cost more \
+                        than they save.";
+        }
         if advice.logged.is_none() {
             details += " An inventory shows no deletions: for objects that your programs delete or \
                         replace within months, the saving may be none. Pass a log with --log.";
@@ -232,6 +236,9 @@ impl Writer<'_> {
         if locked_bytes > 0 {
             details +=
                 &format!(" It also excludes {} under Object Lock.", size(locked_bytes.into()));
+        } else {
+            details += " The inputs show no Object Lock or retention policy. If the bucket has one, \
+                        the rule saves nothing on the versions that it protects.";
         }
 
         if let Some(overridden) = change.overridden_in_words(days) {

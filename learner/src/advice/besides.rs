@@ -70,6 +70,21 @@ impl Beside {
     }
 }
 
+/// The most that requests for metadata could cost in a month beyond their price in the hot tier, if their objects were
+/// in one of `tiers`. They are counted without their keys, so the true amount is unknown.
+pub fn metadata_surcharge_month(survey: &Survey<'_>, tiers: impl Iterator<Item = usize>) -> i128 {
+    let Survey { log, book, window, .. } = *survey;
+
+    let price = tiers.map(|tier| book.tiers[tier].requests.get.0).max().unwrap_or(0);
+    let surcharge = (price - book.hot_tier().requests.get.0).max(0);
+
+    let counts = log.requests.counts.range((window.from_s / DAY_S, RequestKind::List)..);
+    let counts = counts.filter(|((_, kind), _)| *kind == RequestKind::Look);
+    let requests: i128 = counts.map(|(_, count)| i128::from(*count)).sum();
+
+    per_month(surcharge * requests, window.days())
+}
+
 impl<'a> Besides<'a> {
     /// `sent_bytes` has the bytes that reads sent on each day.
     pub fn new(survey: &'a Survey<'a>, sent_bytes: &BTreeMap<u64, u128>) -> Self {
@@ -135,7 +150,7 @@ impl<'a> Besides<'a> {
                 RequestKind::Look => (BesideKind::OtherRequests, prices.get),
                 RequestKind::Change => (BesideKind::OtherRequests, prices.put),
                 RequestKind::Part => (BesideKind::OtherRequests, prices.part),
-                RequestKind::Complete | RequestKind::Abort => continue,
+                RequestKind::Chunk | RequestKind::Complete | RequestKind::Abort => continue,
             };
             let amount = book.once(price).times(i128::from(*count));
             self.count(what, *count, 0).charge_once(

@@ -142,13 +142,10 @@ impl<'a> Chooser<'a, '_> {
     /// The current rules that may be dropped, because their effect and all their objects are known. Without a log there
     /// is no evidence against any rule.
     fn droppable(self, buckets: &'a [Bucket]) -> BTreeSet<usize> {
-        let is_seen = |name: &Option<String>| match name {
-            Some(name) => buckets.iter().any(|bucket| bucket.name == *name),
-            None => self.provider != Provider::Azure,
-        };
+        let is_seen = |name: &str| buckets.iter().any(|bucket| bucket.name == name);
         let is_known = |origin: &usize| {
             let rule = &self.base.present.rules[*origin];
-            rule.unpriced.is_empty() && rule.parts.iter().all(|(name, _)| is_seen(name))
+            rule.unpriced.is_empty() && rule.is_only_for(self.provider, is_seen)
         };
         let movers =
             self.subjects(buckets).flat_map(|subject| subject.movers().collect::<Vec<_>>());
@@ -156,7 +153,9 @@ impl<'a> Chooser<'a, '_> {
             movers.filter(|origin| self.evidence.has_log() && is_known(origin)).collect();
 
         // Each of Google's files is for one bucket.
-        if buckets.iter().any(|bucket| self.base.present.deletes_by_class(&bucket.name)) {
+        let hot = self.evidence.book.hot;
+        if buckets.iter().any(|bucket| self.base.present.depends_on_transitions(&bucket.name, hot))
+        {
             droppable.clear();
         }
 

@@ -377,3 +377,52 @@ fn no_transition_exempts_objects_from_a_colder_one() {
     assert!(archiving(r#""STANDARD", "NEARLINE", "COLDLINE""#).contains("LINE"));
     assert!(!archiving(r#""STANDARD""#).contains("LINE"));
 }
+
+#[test]
+fn a_transition_stays_if_a_later_one_matches_only_its_class() {
+    let moving = |class: &str, days: u32, from: &str| {
+        let action = format!(r#"{{"type": "SetStorageClass", "storageClass": "{class}"}}"#);
+        format!(
+            r#"{{"action": {action}, "condition": {{"age": {days}, "matchesStorageClass": [{from}]}}}}"#
+        )
+    };
+
+    // Each object is read every day, so that the first transition costs more than it saves.
+    let mut lines = String::new();
+    for written in (0..365).step_by(5) {
+        for day in written..365 {
+            let operation = if day == written { "PUT" } else { "GET" };
+            writeln!(lines, "{},b,k{written},{operation},2000000000,", BEGAN_S + day * DAY_S)
+                .unwrap();
+        }
+    }
+
+    let dropped = |from: &str| {
+        let rules = [moving("NEARLINE", 1, r#""STANDARD""#), moving("ARCHIVE", 900, from)];
+        advise_google(&lines, &rules.join(","), instant()).dropped_rules
+    };
+
+    assert_eq!(dropped(r#""STANDARD", "NEARLINE""#), ["NEARLINE after 1 days"]);
+    assert_eq!(dropped(r#""NEARLINE""#), [""; 0]);
+}
+
+#[test]
+fn a_bucket_that_the_current_rules_lack_gets_a_warning() {
+    let lines = site() + &site().replace(",b,", ",other,");
+    let rules = r#"{"b": {"Rules": [{"ID": "a", "Status": "Enabled", "Filter": {}, "Expiration": {"Days": 900}}]}}"#;
+
+    let warnings = advise(&lines, &with_rules(rules, instant())).warnings().concat();
+    assert!(warnings.contains(r#"no rules for 1 of the buckets, such as "other""#), "{warnings}");
+}
+
+#[test]
+fn the_saving_of_a_log_without_reads_has_a_caveat() {
+    let has_caveat =
+        |lines: &str| advise(lines, &instant()).actions[0].details.contains("no read at all");
+
+    let lines = daily(|day| format!("events/{day}"));
+    let writes = lines.lines().filter(|line| line.contains("PUT")).map(|line| format!("{line}\n"));
+
+    assert!(has_caveat(&writes.collect::<String>()));
+    assert!(!has_caveat(&lines));
+}

@@ -322,7 +322,7 @@ impl<'a> Estimator<'a> {
                 RequestKind::Look => prices.get,
                 RequestKind::Change => prices.put,
                 RequestKind::Part => prices.part,
-                RequestKind::Complete | RequestKind::Abort => NanoUsd(0),
+                RequestKind::Chunk | RequestKind::Complete | RequestKind::Abort => NanoUsd(0),
             };
             price.0 as f64 * *count as f64
         });

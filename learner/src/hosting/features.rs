@@ -7,6 +7,7 @@ use crate::error::Error;
 use crate::hosting::Inputs;
 use crate::hosting::option::Feature;
 use crate::lifecycle::change::{Change, NamedTransition, NewRule};
+use crate::lifecycle::file::FileRule;
 use crate::lifecycle::noncurrent::{AgeFrom, NoncurrentRule};
 use crate::lifecycle::{Lifecycle, Rule, Transition, json};
 use crate::pricing::idle_price;
@@ -108,8 +109,13 @@ pub fn for_all_objects(
     let is_colder = |tier: &usize| Some(idle_price(&book.tiers[*tier])) < new_price;
 
     let present = &current.present.rules;
-    let dropped =
-        (0..present.len()).filter(|place| !present[*place].tiers().all(|tier| is_colder(&tier)));
+    let is_known = |bucket: &str| current.buckets.iter().any(|known| known == bucket);
+    let is_replaced = |rule: &FileRule| {
+        !rule.tiers().all(|tier| is_colder(&tier))
+            && advice.rules_provider.is_some_and(|provider| rule.is_only_for(provider, is_known))
+    };
+
+    let dropped = (0..present.len()).filter(|place| is_replaced(&present[*place]));
     let kept_tiers = (0..book.tiers.len()).filter(is_colder);
     let kept_tiers =
         kept_tiers.filter(|kept| present.iter().any(|rule| rule.tiers().any(|tier| tier == *kept)));

@@ -119,8 +119,31 @@ impl Change {
         Some(format!("the new expiration deletes noncurrent versions earlier than {names}"))
     }
 
-    /// What `--keep-versions` does not do, or does beyond the obvious.
     pub fn warnings(&self) -> Vec<String> {
+        self.missing_buckets_warning().into_iter().chain(self.expiration_warnings()).collect()
+    }
+
+    /// A bucket without rules looks the same in a file as one whose rules could not be fetched.
+    fn missing_buckets_warning(&self) -> Option<String> {
+        if self.present.rules.is_empty() {
+            return None;
+        }
+
+        let mut missing = self
+            .buckets
+            .iter()
+            .filter(|bucket| self.present.configuration(bucket).next().is_none());
+        let first = missing.next()?;
+
+        Some(format!(
+            "--lifecycle has no rules for {} of the buckets, such as {first:?}: if they do have rules, \
+             the new ones would replace those, so fetch them again",
+            1 + missing.count()
+        ))
+    }
+
+    /// What `--keep-versions` does not do, or does beyond the obvious.
+    fn expiration_warnings(&self) -> Vec<String> {
         let Some(days) = self.versions_days else { return Vec::new() };
         let rules =
             self.buckets.iter().flat_map(|bucket| self.present.longer_retentions(bucket, days));

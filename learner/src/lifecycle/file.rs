@@ -42,7 +42,8 @@ pub struct FileRule {
     pub configuration: Option<String>,
     /// The rule as it is written into a new file.
     pub written: Value,
-    /// What it does, for each of its prefixes. At Azure these name a bucket.
+    /// What it does, for each of its prefixes. At Azure these have the start of `container/`: a name without the
+    /// slash matches every container that begins with it.
     pub parts: Vec<(Option<String>, Rule)>,
     pub noncurrent_parts: Vec<(Option<String>, NoncurrentRule)>,
     /// Its effects that no cost figure includes.
@@ -115,11 +116,11 @@ impl LifecycleFile {
 
     pub fn of_bucket(&self, bucket: &str) -> Lifecycle {
         let rules = self.configuration(bucket).flat_map(|(origin, rule)| {
-            let parts = rule.parts.iter().filter(|(name, _)| is_meant(name, bucket));
+            let parts = rule.parts.iter().filter(|(start, _)| is_matched(start, bucket));
             parts.map(move |(_, part)| Rule { origin, ..part.clone() })
         });
         let noncurrent = self.configuration(bucket).flat_map(|(_, rule)| &rule.noncurrent_parts);
-        let noncurrent = noncurrent.filter(|(name, _)| is_meant(name, bucket));
+        let noncurrent = noncurrent.filter(|(start, _)| is_matched(start, bucket));
 
         Lifecycle {
             rules: rules.collect(),
@@ -152,11 +153,13 @@ impl LifecycleFile {
         days: u32,
     ) -> impl Iterator<Item = LongerRetention<'_>> {
         self.configuration(bucket).filter_map(move |(_, rule)| {
-            let parts = rule.noncurrent_parts.iter().filter(|(name, _)| is_meant(name, bucket));
-            let longer = parts.map(|(_, part)| part).filter(|part| {
+            let parts = rule.noncurrent_parts.iter().filter(|(start, _)| is_matched(start, bucket));
+            let longer = parts.filter(|(_, part)| {
                 part.rule.expires_days.is_some_and(|own| own > days || part.newer_versions > 0)
             });
-            let is_selective = longer.map(|part| part.newer_versions > 0 || part.rule.has_filter());
+            let is_selective = longer.map(|(containers, part)| {
+                containers.is_some() || part.newer_versions > 0 || part.rule.has_filter()
+            });
 
             let by_others = rule.selected_versions_days.filter(|own| *own > days).map(|_| true);
             let is_selective = is_selective.chain(by_others).max()?;
@@ -172,8 +175,14 @@ impl LifecycleFile {
     }
 
     /// Whether a transition could make a rule delete objects that it keeps today, or keep objects that it deletes.
-    pub fn deletes_by_class(&self, bucket: &str) -> bool {
+    fn deletes_by_class(&self, bucket: &str) -> bool {
         self.configuration(bucket).any(|(_, rule)| rule.deletes_by_class)
+    }
+
+    /// Whether a rule of a bucket acts only on objects that another rule has moved from the `hot` tier.
+    pub fn depends_on_transitions(&self, bucket: &str, hot: usize) -> bool {
+        self.configuration(bucket)
+            .any(|(_, rule)| rule.deletes_by_class || rule.exempt_tiers.contains(&hot))
     }
 
     /// Whether transitions may be added to a bucket without changing which objects its rules delete or move. `is_kept`
@@ -246,6 +255,15 @@ impl FileRule {
         }
     }
 
+    /// Whether the rule applies to no other buckets than those that `is_known` accepts. An Azure rule is for a whole
+    /// account.
+    pub fn is_only_for(&self, provider: Provider, is_known: impl Fn(&str) -> bool) -> bool {
+        self.parts.iter().all(|(start, _)| match start {
+            Some(start) => start.strip_suffix('/').is_some_and(&is_known),
+            None => provider != Provider::Azure,
+        })
+    }
+
     /// The tiers to which the rule moves current objects.
     pub fn tiers(&self) -> impl Iterator<Item = usize> {
         let transitions = self.parts.iter().flat_map(|(_, part)| &part.transitions);
@@ -265,6 +283,10 @@ impl FileRule {
 
 fn is_meant(name: &Option<String>, bucket: &str) -> bool {
     name.as_deref().is_none_or(|name| name == bucket)
+}
+
+fn is_matched(start: &Option<String>, container: &str) -> bool {
+    start.as_deref().is_none_or(|start| format!("{container}/").starts_with(start))
 }
 
 /// The list of rules, wherever the provider's commands put it.

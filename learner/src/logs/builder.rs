@@ -305,6 +305,7 @@ impl LogBuilder {
         classes.sort_steps();
         let listed_s = classes.listed_s.unwrap_or(classes.written_last_s);
         let mut unlisted = Vec::new();
+        let mut first_access_s = BTreeMap::new();
         let mut sorted = Lookahead::new(accesses.finish()?)?;
         let mut builder = AccessesBuilder::new(bounds.in_memory_max);
         let (mut accesses, mut vanished, mut copies) =
@@ -334,6 +335,12 @@ impl LogBuilder {
             });
             sizes::fill_in(&mut accesses, stored_bytes, dialect, &mut stats);
             stats.count_oddities(&accesses);
+            if let Some(first) =
+                accesses.iter().find(|one| one.operation != LoggedOperation::Listed)
+            {
+                let earliest_s = first_access_s.entry(bucket).or_insert(u64::MAX);
+                *earliest_s = first.at_s().min(*earliest_s);
+            }
             if dialect == LogDialect::Provider {
                 ranges::fold(&mut accesses);
             }
@@ -351,6 +358,8 @@ impl LogBuilder {
                 )?;
             }
         }
+        first_access_s.retain(|bucket, _| self.listed_buckets.contains(bucket));
+        stats.inventory.find_late_bucket(&names, &first_access_s, (first_s, last_s));
         stats.guessed_deletions = versions.guessed_deletions;
         stored.added += versions.added_versions;
         let versions = versions.finish(&classes, &mut stats.inventory)?;

@@ -34,6 +34,9 @@ pub const COLUMNS_NEEDED: [&str; 8] = [
 /// The user agent of a bucket's lifecycle rules, which delete objects or only change their class.
 const RULES_AGENT: &str = "GCS Lifecycle Management";
 
+/// The status of each chunk of a resumable upload except the last.
+const RESUME_INCOMPLETE: u64 = 308;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RequestEffect {
     Read,
@@ -77,27 +80,40 @@ fn take_row(
     let byte_count = |format: &mut NumberFormat, text: &str| {
         format.read(text).map_err(|why| why.reason("one of its numbers is invalid"))
     };
-    let is_done = number(status)?.is_some_and(|status| (200..300).contains(&status));
+    let status = number(status)?;
+    let is_done = status.is_some_and(|status| (200..300).contains(&status));
+    let is_chunk = keys::query_value(uri, "upload_id").is_some()
+        && matches!(method, "PUT" | "POST")
+        && (is_done || status == Some(RESUME_INCOMPLETE));
+
     let effect = match effect(method, uri) {
         _ if object.is_empty() || !is_done => RequestEffect::Nothing,
         effect if agent == RULES_AGENT && effect != RequestEffect::Delete => RequestEffect::Nothing,
+        RequestEffect::Write if is_chunk => RequestEffect::Assemble,
         effect => effect,
     };
     let key = keys::decoded(object, Plus::Itself);
 
     let kind = match effect {
+        _ if is_chunk => Some(RequestKind::Chunk),
         RequestEffect::Nothing => other_kind(method, uri, object),
         RequestEffect::Assemble => upload_kind(method, uri),
         _ => None,
     };
-    let kind = kind.filter(|_| is_done && agent != RULES_AGENT);
+    let kind = kind.filter(|_| (is_done || is_chunk) && agent != RULES_AGENT);
     if let Some((kind, at_us)) = kind.zip(number(time).ok().flatten()) {
-        let part_bytes =
-            if kind == RequestKind::Part { byte_count(received_format, received)? } else { None };
+        let has_data = matches!(kind, RequestKind::Part | RequestKind::Chunk);
+        let part_bytes = if has_data { byte_count(received_format, received)? } else { None };
 
         let id = RequestId::of(request);
         let request = ParsedRequest { at_s: at_us / 1_000_000, kind, id, upload: None };
         log.add_request(request.of_key(bucket, &key, part_bytes.unwrap_or(0)));
+
+        // The last chunk also completes its upload.
+        if is_chunk && is_done {
+            let completion = ParsedRequest { kind: RequestKind::Complete, ..request };
+            log.add_request(completion.of_key(bucket, &key, 0));
+        }
     }
 
     let (operation, size_bytes, sent_bytes) = match effect {
@@ -155,6 +171,9 @@ fn effect(method: &str, uri: &str) -> RequestEffect {
         "GET" if is_data || query.split('&').any(|field| field == "alt=media") => {
             RequestEffect::Read
         }
+        "POST" if query.contains("uploadType=resumable") && !has("upload_id") => {
+            RequestEffect::Nothing
+        }
         "PUT" | "POST" if is_data => RequestEffect::Write,
         "POST" if !is_json && has("uploadId") => RequestEffect::Assemble,
         "POST"
@@ -175,6 +194,8 @@ fn other_kind(method: &str, uri: &str, object: &str) -> Option<RequestKind> {
     upload_kind(method, uri).or(match method {
         "GET" if lists => Some(RequestKind::List),
         "GET" | "HEAD" => Some(RequestKind::Look),
+        // A resumable upload is billed once, as the write of its object.
+        "POST" if uri.contains("uploadType=resumable") => None,
         "PUT" | "POST" | "PATCH" => Some(RequestKind::Change),
         _ => None,
     })

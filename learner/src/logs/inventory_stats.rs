@@ -3,12 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
+use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::logs::Names;
 use crate::logs::locks::LockedBytes;
 use crate::logs::reasons::SkipReasons;
 use crate::provider::Provider;
-use crate::text::size;
+use crate::text::{days, size};
+
+/// The log of a bucket begins late if it lacks more than this part of the whole log's period.
+const LATE_PART: u64 = 4;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct InventoryStats {
@@ -54,6 +58,9 @@ pub struct InventoryStats {
     /// Buckets without any request in the log. All their objects count as never read.
     pub buckets_elsewhere: u64,
     pub first_bucket_elsewhere: Option<String>,
+    /// The bucket whose first access is latest, if that is long after the start of the log, and the days between.
+    #[serde(skip)]
+    pub late_bucket: Option<(String, u64)>,
 }
 
 impl InventoryStats {
@@ -93,6 +100,24 @@ impl InventoryStats {
         self.first_bucket_elsewhere = names.buckets.get(logged).cloned();
     }
 
+    /// `first_access_s` has the listed buckets that the log accesses.
+    pub(super) fn find_late_bucket(
+        &mut self,
+        names: &Names,
+        first_access_s: &BTreeMap<u32, u64>,
+        (first_s, last_s): (u64, u64),
+    ) {
+        let Some((bucket, at_s)) = first_access_s.iter().max_by_key(|(_, at_s)| **at_s) else {
+            return;
+        };
+        let missing_s = at_s.saturating_sub(first_s);
+
+        if names.buckets.len() > 1 && missing_s >= DAY_S && missing_s * LATE_PART > last_s - first_s
+        {
+            self.late_bucket = Some((names.buckets[*bucket as usize].clone(), missing_s / DAY_S));
+        }
+    }
+
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         if self.tables > 0 && self.rows == 0 {
@@ -129,6 +154,14 @@ impl InventoryStats {
                     self.buckets_elsewhere
                 ),
             });
+        }
+        if let Some((bucket, missing_days)) = &self.late_bucket {
+            warnings.push(format!(
+                "the log has no access to the bucket {bucket:?} in its first {}, so its objects count \
+                 as unread then: if its logging began later, its rules may cost more than they save, so \
+                 simulate it separately",
+                days(*missing_days)
+            ));
         }
         if self.later > 0 {
             warnings.push(format!(

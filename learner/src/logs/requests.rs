@@ -31,16 +31,19 @@ pub enum RequestKind {
     /// Priced as a write: starting a multipart upload, or setting tags.
     Change,
     Part,
+    /// A piece of a resumable upload, which is billed as one request in all.
+    Chunk,
     /// Ends an upload. The request itself is the PUT of its object.
     Complete,
     Abort,
 }
 
-const KINDS: [RequestKind; 6] = [
+const KINDS: [RequestKind; 7] = [
     RequestKind::List,
     RequestKind::Look,
     RequestKind::Change,
     RequestKind::Part,
+    RequestKind::Chunk,
     RequestKind::Complete,
     RequestKind::Abort,
 ];
@@ -157,10 +160,12 @@ impl OpenUploads {
         let is_meant = |parts: &Vec<Request>| [0, parts[0].upload].contains(&request.upload);
         match (request.kind, self.parts.iter().position(is_meant)) {
             (RequestKind::List | RequestKind::Look | RequestKind::Change, _) => {}
-            (RequestKind::Part, _)
+            (RequestKind::Part | RequestKind::Chunk, _)
                 if request.bytes == 0 || self.ended.contains(&request.upload) => {}
-            (RequestKind::Part, Some(place)) => self.parts[place].push(request),
-            (RequestKind::Part, None) => {
+            (RequestKind::Part | RequestKind::Chunk, Some(place)) => {
+                self.parts[place].push(request)
+            }
+            (RequestKind::Part | RequestKind::Chunk, None) => {
                 if self.parts.len() >= OPEN_MAX {
                     sums.add_open(&self.parts.remove(0));
                 }

@@ -38,6 +38,7 @@ struct Filter {
 struct Action {
     #[serde(alias = "NoncurrentDays", alias = "DaysAfterInitiation")]
     days: Option<u32>,
+    date: Option<Value>,
     storage_class: String,
     newer_noncurrent_versions: Option<u32>,
 }
@@ -85,6 +86,10 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     if expiration.days.is_some() {
         let expiring = Rule { expires_days: expiration.days, ..part.clone() };
         rule.noncurrent_parts.push(noncurrent_part(&expiration, expiring));
+    }
+
+    if found.expiration.date.is_some() {
+        rule.unpriced.push("deletes objects on a date, which ends any saving on them".to_owned());
     }
 
     part.expires_days = found.expiration.days;

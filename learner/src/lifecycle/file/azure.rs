@@ -32,6 +32,7 @@ struct Definition {
 struct Filters {
     prefix_match: Vec<String>,
     blob_index_match: Vec<Value>,
+    blob_types: Vec<String>,
 }
 
 pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
@@ -42,6 +43,13 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     if enabled == Some(false) {
         return Ok(rule);
     }
+
+    // Only block blobs are priced, and new rules are only for them.
+    let types = &filters.blob_types;
+    if !types.is_empty() && !types.iter().any(|name| name.eq_ignore_ascii_case("blockBlob")) {
+        return Ok(rule);
+    }
+
     let versions_days = actions.get("version").and_then(|all| age_days(all.get("delete")?));
     if !filters.blob_index_match.is_empty() {
         rule.selected_versions_days = versions_days;
@@ -54,7 +62,8 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     rule.unpriced.dedup();
 
     let paths = filters.prefix_match.iter().map(|path| {
-        let (container, prefix) = path.split_once('/').unwrap_or((path, ""));
+        let (container, prefix) =
+            path.split_at(path.find('/').map_or(path.len(), |slash| slash + 1));
         (Some(container.to_owned()), prefix.to_owned())
     });
     let mut paths: Vec<(Option<String>, String)> = paths.collect();

@@ -79,7 +79,7 @@ impl Condition {
 
 pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     let GoogleRule { action, condition } = GoogleRule::deserialize(value)?;
-    let days = condition.days_since_noncurrent_time.or(condition.age).unwrap_or(0);
+    let days = condition.days_since_noncurrent_time.max(condition.age).unwrap_or(0);
     let deletes = action.kind == "Delete";
     let exempt_tiers = condition.exempt_tiers(&action, book);
 
@@ -98,7 +98,11 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
         || condition.num_newer_versions.is_some();
     let is_of_all = condition.matches_prefix.is_empty();
 
-    let is_selective = rule.deletes_by_class || !condition.others.is_empty();
+    // Both ages must be reached, and neither implies the other.
+    let has_two_ages =
+        condition.days_since_noncurrent_time.is_some_and(|noncurrent| noncurrent < days);
+
+    let is_selective = rule.deletes_by_class || has_two_ages || !condition.others.is_empty();
     if deletes && is_selective && condition.is_live != Some(true) {
         rule.selected_versions_days = Some(condition.versions_days());
     }
@@ -106,6 +110,9 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     let mut part = Rule::default();
     match (action.kind.as_str(), &action.storage_class, condition.others.keys().next()) {
         (_, _, Some(other)) => rule.unpriced.push(format!("has the condition {other}")),
+        _ if has_two_ages => {
+            rule.unpriced.push("has both age and daysSinceNoncurrentTime".to_owned());
+        }
         _ if rule.deletes_by_class => {
             rule.unpriced.push("is for some storage classes only".to_owned());
         }

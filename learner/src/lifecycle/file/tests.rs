@@ -105,10 +105,56 @@ fn a_google_rule_that_keeps_some_versions_longer_prevents_an_expiration_of_all()
         json!({ "daysSinceNoncurrentTime": 2555, "matchesStorageClass": ["ARCHIVE"] }),
         json!({ "numNewerVersions": 9, "matchesSuffix": [".pdf"] }),
         json!({ "daysSinceCustomTime": 1 }),
+        json!({ "age": 2555, "daysSinceNoncurrentTime": 30, "matchesPrefix": ["legal/"] }),
     ] {
         assert!(!takes_expiration(longer.clone()), "{longer}");
     }
 
     assert!(takes_expiration(json!({ "age": 1, "matchesSuffix": [".tmp"] })));
     assert!(takes_expiration(json!({ "age": 900, "isLive": true, "matchesSuffix": [".pdf"] })));
+}
+
+fn azure_file(filters: &Value, actions: &Value) -> LifecycleFile {
+    let rule = json!({ "name": "a", "definition": { "filters": filters, "actions": actions } });
+    let book = books::named("azure-eastus").unwrap();
+
+    LifecycleFile::parse(&json!({ "rules": [rule] }).to_string(), &book).unwrap()
+}
+
+#[test]
+fn an_azure_prefix_without_a_slash_matches_all_containers_that_begin_with_it() {
+    let actions = json!({ "version": { "delete": { "daysAfterCreationGreaterThan": 2555 } } });
+    let [open, exact] =
+        ["legal", "legal/"].map(|prefix| azure_file(&json!({ "prefixMatch": [prefix] }), &actions));
+
+    assert_eq!(open.longer_retentions("legal-2024", 30).count(), 1);
+    assert_eq!(exact.longer_retentions("legal-2024", 30).count(), 0);
+
+    assert!(!open.takes_expiration("legal-2024", 30));
+    assert!(!exact.takes_expiration("legal", 30));
+    assert!(exact.takes_expiration("other", 30));
+
+    assert!(!open.rules[0].is_only_for(Provider::Azure, |name| name == "legal"));
+    assert!(exact.rules[0].is_only_for(Provider::Azure, |name| name == "legal"));
+    assert!(!exact.rules[0].is_only_for(Provider::Azure, |name| name == "other"));
+}
+
+#[test]
+fn an_azure_rule_for_append_blobs_expires_no_block_blob() {
+    let actions = json!({ "baseBlob": { "delete": { "daysAfterModificationGreaterThan": 30 } } });
+    let expires_days = |blob_type: &str| {
+        let file = azure_file(&json!({ "blobTypes": [blob_type] }), &actions);
+        file.of_bucket("b").expires_days("k", 1)
+    };
+
+    assert_eq!(expires_days("appendBlob"), None);
+    assert_eq!(expires_days("blockBlob"), Some(30));
+}
+
+#[test]
+fn an_expiration_on_a_date_gets_a_warning() {
+    let rule = json!({ "ID": "end", "Status": "Enabled", "Filter": {}, "Expiration": { "Date": "2030-01-01T00:00:00Z" } });
+    let file = LifecycleFile::parse(&json!({ "Rules": [rule] }).to_string(), &books::builtin());
+
+    assert!(file.unwrap().warnings().collect::<String>().contains("end deletes objects on a date"));
 }

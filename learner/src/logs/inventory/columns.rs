@@ -241,8 +241,10 @@ impl<'a> Columns<'a> {
             let version = LockedVersion { bucket, class, size_bytes, until_s };
             stats.locked.add(version, stats.table_listed_s);
         }
-        if self.is_former(row) {
-            log.add_noncurrent(listing);
+        if !matches!(self.text(row, Field::Snapshot), "" | "0") {
+            log.stats().note(
+                "snapshots are not counted: Azure bills only their changed blocks, which no inventory shows, and no recommended rule deletes them",
+            );
             return Ok(());
         }
         let blob_type = self.text(row, Field::BlobType);
@@ -250,7 +252,12 @@ impl<'a> Columns<'a> {
             log.stats().count_untiered(size_bytes);
             return Ok(());
         }
-        log.add_current(listing);
+
+        if self.is_former(row) {
+            log.add_noncurrent(listing);
+        } else {
+            log.add_current(listing);
+        }
         Ok(())
     }
 
@@ -382,7 +389,7 @@ impl<'a> Columns<'a> {
             }
             text => text.eq_ignore_ascii_case("false"),
         };
-        is_replaced || has(Field::Snapshot) || has(Field::Deleted) || self.is(row, Field::IsDeleted)
+        is_replaced || has(Field::Deleted) || self.is(row, Field::IsDeleted)
     }
 }
 

@@ -122,3 +122,24 @@ fn google() {
         format!("173916384{second}000000,{request},{status},{bytes},0,b,k")
     });
 }
+
+#[test]
+fn google_resumable() {
+    let header = "time_micros,cs_method,cs_uri,sc_status,cs_bytes,sc_bytes,cs_bucket,cs_object\n";
+    let requests = [
+        ("POST", "", 200, 60),
+        ("PUT", "&upload_id=a", 308, 500),
+        ("PUT", "&upload_id=a", 503, 70),
+        ("PUT", "&upload_id=a", 200, 70),
+        ("POST", "", 200, 60),
+        ("PUT", "&upload_id=b", 200, 900),
+        ("PUT", "&upload_id=c", 308, 4),
+    ];
+
+    assert_sizes(header, |second, _| {
+        let (method, id, status, bytes) = requests[second];
+        let uri = format!("/upload/storage/v1/b/b/o?uploadType=resumable{id}");
+
+        format!("173916384{second}000000,{method},{uri},{status},{bytes},0,b,k")
+    });
+}

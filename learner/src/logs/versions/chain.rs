@@ -70,7 +70,7 @@ fn merge_listed(logged: &mut [Link], mut listed: Vec<Link>, times: LogTimes) -> 
     let open = logged.iter().enumerate().map(|(index, link)| (link.version.written_s, index));
     let mut open: BTreeSet<(u64, usize)> = open.collect();
 
-    // A snapshot at Azure has the time of its blob, and must not take the blob's upload.
+    // A noncurrent version with the time of the current one must not take its upload.
     listed.sort_by_key(|link| link.listed_as == Some(RowKind::Noncurrent));
 
     // The surest matches come first.
