@@ -75,8 +75,10 @@ use crate::text::{days, money, size};
 /// Without a log, younger objects are not moved to tiers with retrieval fees, because most reads are of new objects.
 const UNLOGGED_DAYS_MIN: u32 = 30;
 
-/// A cost that the figures omit gets a warning if it may exceed this part of the bill.
-const SURCHARGE_PART: i128 = 20;
+/// A cost that the figures omit gets a warning if it may exceed the first part of the bill, and rules out a storage
+/// class if it may exceed the second.
+const SURCHARGE_WARNING_PART: i128 = 20;
+const SURCHARGE_REFUSAL_PART: i128 = 4;
 
 /// The complete advice. Money is in nano-dollars.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -170,14 +172,21 @@ impl Advice {
 
         let (buckets, mut found) = survey.sum_up()?;
         let evidence = Evidence { book, period: survey.period };
-        let schedules = advice.schedules(book, options, 0);
+        let window = survey.window;
+        let today = Bill::of(&found.today, &log.names)?;
+        advice.paid.month_nanousd = per_month(today.total_nanousd, window.days());
+
+        let mut schedules = advice.schedules(book, options, 0);
+        schedules.retain(|schedule| {
+            let tiers = schedule.iter().map(|transition| transition.tier);
+            advice.can_absorb(besides::metadata_surcharge_month(&survey, tiers))
+        });
+
         let plan = advice.plan(evidence, &schedules, &buckets);
         advice.planned_rules = advice.rules_after_change(book)?;
         let rules_saving_nanousd = survey.backtest(&advice.planned_rules, &mut found.folders)?;
         advice.foresee(evidence, (&buckets, &plan), &mut found.folders)?;
-        let (window, today) = (survey.window, Bill::of(&found.today, &log.names)?);
         advice.objects = log.accesses.objects() + log.unlogged.objects;
-        advice.paid.month_nanousd = per_month(today.total_nanousd, window.days());
 
         // The hosting comparison may also recommend the common age rule.
         let common = Lifecycle::common(book, &options.allowed(book));
@@ -280,7 +289,10 @@ impl Advice {
         buckets: &'a [Bucket],
     ) -> Plan<'a> {
         let Some(provider) = self.rules_provider else { return Plan::default() };
-        let plan = Chooser { evidence, provider, schedules, base: &self.change }.plan(buckets);
+        let late_buckets = &self.log.inventory.late_buckets;
+        let chooser = Chooser { evidence, provider, schedules, base: &self.change, late_buckets };
+
+        let plan = chooser.plan(buckets);
         self.change.rules = plan.picks.iter().map(|pick| pick.rule(evidence.book)).collect();
         self.change.dropped.clone_from(&plan.dropped);
         self.dropped_rules = self.change.dropped_names().map(str::to_owned).collect();
@@ -306,6 +318,17 @@ impl Advice {
         self.outlook = Outlook::of(evidence, buckets, plan, folders);
         (self.rules, self.folders) = table::rows(evidence.book, buckets, plan, folders)?;
         Ok(())
+    }
+
+    /// Whether a transition can still save if it adds this much a month to the cost of HEAD and similar requests.
+    fn can_absorb(&self, surcharge_nanousd: i128) -> bool {
+        surcharge_nanousd * SURCHARGE_REFUSAL_PART <= self.paid.month_nanousd
+    }
+
+    /// Whether the log shows all that the common age rule would cost.
+    pub fn can_price_age_rule(&self) -> bool {
+        let surcharge = self.logged.as_ref().map_or(0, |logged| logged.metadata_surcharge_nanousd);
+        self.can_absorb(surcharge) && self.log.inventory.late_buckets.is_empty()
     }
 
     /// The file of rules as JSON. None: there is none to write.
@@ -361,7 +384,9 @@ impl Advice {
         warnings.extend(self.change.warnings());
 
         let surcharge = self.logged.as_ref().map_or(0, |logged| logged.metadata_surcharge_nanousd);
-        if self.rules_provider.is_some() && surcharge * SURCHARGE_PART > self.paid.month_nanousd {
+        if self.rules_provider.is_some()
+            && surcharge * SURCHARGE_WARNING_PART > self.paid.month_nanousd
+        {
             warnings.push(format!(
                 "HEAD and similar requests cost more in colder classes, and no saving includes that: \
                  if they go to objects that a rule moves, subtract up to {} a month",

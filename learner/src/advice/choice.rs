@@ -1,7 +1,7 @@
 //! Chooses the lifecycle rules to recommend, within the provider's limits. Each folder (key prefix) gets either one
 //! schedule of transitions or separate rules for its children. It also decides which of the current rules to keep.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::advice::appraisal::{Evidence, Subject, Worth};
 use crate::advice::plan::{Bucket, Pick, Plan};
@@ -34,6 +34,8 @@ pub struct Chooser<'a, 'b> {
     pub schedules: &'a [Schedule],
     /// The change to the rule file before any new transition rules are added.
     pub base: &'b Change,
+    /// The buckets whose reads the log may understate.
+    pub late_buckets: &'b BTreeMap<String, u64>,
 }
 
 /// The saving of each schedule in a folder and its descendants, and the best rules for them.
@@ -253,7 +255,11 @@ impl<'a> Chooser<'a, '_> {
         let mut own = Appraised { gains, unruled: 0.0, is_ruled, picks: Vec::new() };
         let is_allowed = |schedule: &Schedule| {
             let is_kept = |origin| !dropped.contains(&origin);
-            self.base.present.takes_transitions(&bucket.name, schedule, is_kept)
+            let has_fee = |step: &Transition| self.evidence.book.tiers[step.tier].retrieval.0 > 0;
+            let is_risky =
+                self.late_buckets.contains_key(&bucket.name) && schedule.iter().any(has_fee);
+
+            !is_risky && self.base.present.takes_transitions(&bucket.name, schedule, is_kept)
         };
         let allowed: Vec<bool> = self.schedules.iter().map(is_allowed).collect();
 

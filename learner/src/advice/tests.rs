@@ -15,6 +15,7 @@ use crate::logs::files::{self, Sources};
 use crate::logs::inventory;
 use crate::logs::listings::{BUCKETS_MAX, Listing, Listings};
 use crate::logs::read_options::ReadLimits;
+use crate::logs::requests::RequestKind;
 use crate::tests::{read, read_text};
 use crate::traces;
 use crate::traces::options::Scenario;
@@ -425,4 +426,44 @@ fn the_saving_of_a_log_without_reads_has_a_caveat() {
 
     assert!(has_caveat(&writes.collect::<String>()));
     assert!(!has_caveat(&lines));
+}
+
+#[test]
+fn a_bucket_whose_log_begins_late_gets_no_rule_with_retrieval_fees() {
+    let rule_of_other = |first_day: u64| {
+        let lines =
+            site() + &format!("{},other,k,GET,900000000000,1\n", BEGAN_S + first_day * DAY_S);
+        let listed =
+            "Bucket,Key,Size,LastModifiedDate\nother,old,9000000000000,2020-01-01T00:00:00Z\n";
+
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("log.csv");
+        let inventories = [folder.path().join("inventory.csv")];
+        std::fs::write(&log, format!("timestamp,bucket,key,operation,size,bytes\n{lines}"))
+            .unwrap();
+        std::fs::write(&inventories[0], listed).unwrap();
+
+        let sources = Sources { log: &log, inventories: &inventories, may_have_copies: false };
+        let log = files::read_all(ReadLimits::default(), sources, [], |_| {}).unwrap();
+        let advice = Advice::of_log(&log, &books::builtin(), &instant()).unwrap();
+
+        let rule = advice.change.rules_of("other").next().unwrap();
+        (rule.in_words(), advice.can_price_age_rule())
+    };
+
+    assert_eq!(rule_of_other(1), ("GLACIER_IR at once".to_owned(), true));
+    assert_eq!(rule_of_other(350), ("INTELLIGENT_TIERING at once".to_owned(), false));
+}
+
+#[test]
+fn many_head_requests_rule_out_a_class_in_which_they_cost_more() {
+    let mut log = read(&daily(|day| format!("events/{day}")));
+    let advise = |log: &Log| Advice::of_log(log, &books::builtin(), &instant()).unwrap();
+    assert!(told(&advise(&log))[0].contains("GLACIER_IR"));
+
+    log.requests.counts.insert((BEGAN_S / DAY_S + 9, RequestKind::Look), 1_000_000_000);
+    let advice = advise(&log);
+
+    assert!(told(&advice)[0].ends_with("INTELLIGENT_TIERING at once"));
+    assert!(advice.warnings().concat().contains("HEAD and similar requests cost more"));
 }

@@ -62,10 +62,16 @@ impl<'a> Estimator<'a> {
             let (name, description) = self.describe(found.feature);
             let costs = self.at_current_provider(found.bill);
 
-            let is_unproven = found.feature == Feature::AgeRule && self.workload.days < days_needed;
-            let objection = is_unproven.then(|| {
-                format!("a log of less than {} does not show its retrieval fees", days(days_needed))
-            });
+            let objection = match found.feature {
+                Feature::AgeRule if self.workload.days < days_needed => Some(format!(
+                    "a log of less than {} does not show its retrieval fees",
+                    days(days_needed)
+                )),
+                Feature::AgeRule if !self.inputs.advice.can_price_age_rule() => Some(
+                    "its estimate may lack large request fees, as a warning explains".to_owned(),
+                ),
+                _ => None,
+            };
 
             HostingOption {
                 objection,

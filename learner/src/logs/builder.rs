@@ -359,7 +359,7 @@ impl LogBuilder {
             }
         }
         first_access_s.retain(|bucket, _| self.listed_buckets.contains(bucket));
-        stats.inventory.find_late_bucket(&names, &first_access_s, (first_s, last_s));
+        stats.inventory.find_late_buckets(&names, &first_access_s, (first_s, last_s));
         stats.guessed_deletions = versions.guessed_deletions;
         stored.added += versions.added_versions;
         let versions = versions.finish(&classes, &mut stats.inventory)?;

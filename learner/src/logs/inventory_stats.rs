@@ -58,9 +58,9 @@ pub struct InventoryStats {
     /// Buckets without any request in the log. All their objects count as never read.
     pub buckets_elsewhere: u64,
     pub first_bucket_elsewhere: Option<String>,
-    /// The bucket whose first access is latest, if that is long after the start of the log, and the days between.
+    /// The buckets whose first access is long after the start of the log, with the days between.
     #[serde(skip)]
-    pub late_bucket: Option<(String, u64)>,
+    pub late_buckets: BTreeMap<String, u64>,
 }
 
 impl InventoryStats {
@@ -101,20 +101,20 @@ impl InventoryStats {
     }
 
     /// `first_access_s` has the listed buckets that the log accesses.
-    pub(super) fn find_late_bucket(
+    pub(super) fn find_late_buckets(
         &mut self,
         names: &Names,
         first_access_s: &BTreeMap<u32, u64>,
         (first_s, last_s): (u64, u64),
     ) {
-        let Some((bucket, at_s)) = first_access_s.iter().max_by_key(|(_, at_s)| **at_s) else {
-            return;
-        };
-        let missing_s = at_s.saturating_sub(first_s);
+        for (bucket, at_s) in first_access_s {
+            let missing_s = at_s.saturating_sub(first_s);
+            let is_late = missing_s >= DAY_S && missing_s * LATE_PART > last_s - first_s;
 
-        if names.buckets.len() > 1 && missing_s >= DAY_S && missing_s * LATE_PART > last_s - first_s
-        {
-            self.late_bucket = Some((names.buckets[*bucket as usize].clone(), missing_s / DAY_S));
+            if is_late && names.buckets.len() > 1 {
+                self.late_buckets
+                    .insert(names.buckets[*bucket as usize].clone(), missing_s / DAY_S);
+            }
         }
     }
 
@@ -155,11 +155,11 @@ impl InventoryStats {
                 ),
             });
         }
-        if let Some((bucket, missing_days)) = &self.late_bucket {
+        if let Some((bucket, missing_days)) = self.late_buckets.first_key_value() {
             warnings.push(format!(
-                "the log has no access to the bucket {bucket:?} in its first {}, so its objects count \
-                 as unread then: if its logging began later, its rules may cost more than they save, so \
-                 simulate it separately",
+                "the log of {} of the buckets begins late, such as that of {bucket:?} after {}: their \
+                 reads may be understated, so they get no rule with retrieval fees; simulate them separately",
+                self.late_buckets.len(),
                 days(*missing_days)
             ));
         }
