@@ -289,8 +289,8 @@ impl Advice {
         buckets: &'a [Bucket],
     ) -> Plan<'a> {
         let Some(provider) = self.rules_provider else { return Plan::default() };
-        let late_buckets = &self.log.inventory.late_buckets;
-        let chooser = Chooser { evidence, provider, schedules, base: &self.change, late_buckets };
+        let chooser =
+            Chooser { evidence, provider, schedules, base: &self.change, stats: &self.log };
 
         let plan = chooser.plan(buckets);
         self.change.rules = plan.picks.iter().map(|pick| pick.rule(evidence.book)).collect();
@@ -328,7 +328,10 @@ impl Advice {
     /// Whether the log shows all that the common age rule would cost.
     pub fn can_price_age_rule(&self) -> bool {
         let surcharge = self.logged.as_ref().map_or(0, |logged| logged.metadata_surcharge_nanousd);
-        self.can_absorb(surcharge) && self.log.inventory.late_buckets.is_empty()
+        let lacks_reads =
+            self.change.buckets.iter().any(|bucket| self.log.may_lack_reads_of(bucket));
+
+        self.can_absorb(surcharge) && !lacks_reads
     }
 
     /// The file of rules as JSON. None: there is none to write.

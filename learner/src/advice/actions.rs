@@ -179,7 +179,7 @@ impl Writer<'_> {
                 return None;
             }
             BesideKind::UnfinishedUploads
-                if has_all(&|bucket| change.present.uploads_days(bucket)) =>
+                if !self.buckets().any(|bucket| change.needs_uploads_rule(bucket)) =>
             {
                 return None;
             }

@@ -1,7 +1,7 @@
 //! Chooses the lifecycle rules to recommend, within the provider's limits. Each folder (key prefix) gets either one
 //! schedule of transitions or separate rules for its children. It also decides which of the current rules to keep.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::advice::appraisal::{Evidence, Subject, Worth};
 use crate::advice::plan::{Bucket, Pick, Plan};
@@ -10,6 +10,7 @@ use crate::advice::tree::Folder;
 use crate::advice::usage::SIZES_BYTES;
 use crate::lifecycle::change::Change;
 use crate::lifecycle::{Transition, json};
+use crate::logs::read_stats::ReadStats;
 use crate::pricing::idle_price;
 use crate::provider::Provider;
 
@@ -34,8 +35,7 @@ pub struct Chooser<'a, 'b> {
     pub schedules: &'a [Schedule],
     /// The change to the rule file before any new transition rules are added.
     pub base: &'b Change,
-    /// The buckets whose reads the log may understate.
-    pub late_buckets: &'b BTreeMap<String, u64>,
+    pub stats: &'b ReadStats,
 }
 
 /// The saving of each schedule in a folder and its descendants, and the best rules for them.
@@ -257,7 +257,7 @@ impl<'a> Chooser<'a, '_> {
             let is_kept = |origin| !dropped.contains(&origin);
             let has_fee = |step: &Transition| self.evidence.book.tiers[step.tier].retrieval.0 > 0;
             let is_risky =
-                self.late_buckets.contains_key(&bucket.name) && schedule.iter().any(has_fee);
+                self.stats.may_lack_reads_of(&bucket.name) && schedule.iter().any(has_fee);
 
             !is_risky && self.base.present.takes_transitions(&bucket.name, schedule, is_kept)
         };

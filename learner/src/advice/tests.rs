@@ -467,3 +467,29 @@ fn many_head_requests_rule_out_a_class_in_which_they_cost_more() {
     assert!(told(&advice)[0].ends_with("INTELLIGENT_TIERING at once"));
     assert!(advice.warnings().concat().contains("HEAD and similar requests cost more"));
 }
+
+#[test]
+fn a_log_with_many_unknown_requests_gets_no_rule_with_retrieval_fees() {
+    let mut log = read(&daily(|day| format!("events/{day}")));
+    log.stats.unknown = log.stats.lines / 5;
+
+    let advice = Advice::of_log(&log, &books::builtin(), &instant()).unwrap();
+    assert!(told(&advice)[0].ends_with("INTELLIGENT_TIERING at once"));
+}
+
+#[test]
+fn a_rule_that_allows_uploads_more_time_is_not_overridden() {
+    let adds_rule = |days: u32| {
+        let abort =
+            format!(r#""AbortIncompleteMultipartUpload": {{"DaysAfterInitiation": {days}}}"#);
+        let rules = format!(
+            r#"{{"Rules": [{{"Status": "Enabled", "Filter": {{"Prefix": "in/"}}, {abort}}}]}}"#
+        );
+
+        let advice = advise(&daily(|day| format!("events/{day}")), &with_rules(&rules, instant()));
+        advice.rules_json().unwrap().contains("unfinished uploads")
+    };
+
+    assert!(adds_rule(3));
+    assert!(!adds_rule(30));
+}

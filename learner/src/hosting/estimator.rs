@@ -70,6 +70,10 @@ impl<'a> Estimator<'a> {
                 Feature::AgeRule if !self.inputs.advice.can_price_age_rule() => Some(
                     "its estimate may lack large request fees, as a warning explains".to_owned(),
                 ),
+                Feature::IntelligentTiering(_) if self.autoclass_warms_objects() => Some(
+                    "enabling it moves all objects to the hottest class, which its estimate omits"
+                        .to_owned(),
+                ),
                 _ => None,
             };
 
@@ -80,6 +84,11 @@ impl<'a> Estimator<'a> {
             }
         });
         options.collect()
+    }
+
+    fn autoclass_warms_objects(&self) -> bool {
+        Provider::of(self.inputs.book) == Some(Provider::Google)
+            && self.workload.remaining.cold_bytes > 0
     }
 
     /// The name and the description of an option.

@@ -111,7 +111,8 @@ pub fn for_all_objects(
     let present = &current.present.rules;
     let is_known = |bucket: &str| current.buckets.iter().any(|known| known == bucket);
     let is_replaced = |rule: &FileRule| {
-        !rule.tiers().all(|tier| is_colder(&tier))
+        rule.unpriced.is_empty()
+            && !rule.tiers().all(|tier| is_colder(&tier))
             && advice.rules_provider.is_some_and(|provider| rule.is_only_for(provider, is_known))
     };
 

@@ -1,6 +1,7 @@
 //! Tests of the comparison for whole logs, against amounts that are calculated by hand.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod autoclass;
 mod ranking;
 mod setups;
 mod versions;

@@ -160,8 +160,12 @@ impl Change {
         omitted.into_iter().chain(self.overridden_in_words(days)).collect()
     }
 
+    /// A rule for the whole bucket would override a current one that allows the uploads of a prefix more time.
     pub fn needs_uploads_rule(&self, bucket: &str) -> bool {
-        self.present.uploads_days(bucket).is_none()
+        let mut rules = self.present.configuration(bucket);
+        let allows_longer = rules.any(|(_, rule)| rule.some_uploads_days > Some(UPLOAD_DAYS));
+
+        self.present.uploads_days(bucket).is_none() && !allows_longer
     }
 
     /// Hands out names for new rules that none of a bucket's rules has.

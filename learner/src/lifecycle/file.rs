@@ -54,6 +54,8 @@ pub struct FileRule {
     /// After how many days it deletes noncurrent versions that it selects by something that logs do not show, such as
     /// tags. `u32::MAX`: no age is certain to be enough.
     pub selected_versions_days: Option<u32>,
+    /// After how many days it aborts any incomplete uploads, even if only those of a prefix.
+    pub some_uploads_days: Option<u32>,
     /// The tiers whose objects a condition on the storage class exempts from the rule.
     pub exempt_tiers: Vec<usize>,
     /// Whether the storage class of an object decides if the rule deletes it.

@@ -53,7 +53,7 @@ struct Properties {
 
 /// Operations that neither read, write nor delete a blob, in order.
 const OPERATIONS_WITHOUT_EFFECT: &str = "\
-    AcquireBlobLease BreakBlobLease ChangeBlobLease CopyBlobDestination CopyBlobSource \
+    AcquireBlobLease BreakBlobLease ChangeBlobLease CopyBlobDestination \
     CreateContainer DeleteContainer \
     GetBlobMetadata GetBlobProperties GetBlobServiceProperties GetBlobTags GetBlockList \
     GetContainerACL GetContainerMetadata GetContainerProperties ListBlobs ListContainers PutBlock \
@@ -88,7 +88,8 @@ impl LogRecord for ResourceRecord {
     fn add_to(&self, log: &mut LogBuilder, line: u64) -> Result<(), &'static str> {
         let name = self.operation.as_deref().ok_or("it has no operationName")?;
         let (operation, size_bytes, sent_bytes) = match name {
-            "GetBlob" => (LoggedOperation::Get, None, self.properties.sent.0),
+            "GetBlob" | "ReadFile" => (LoggedOperation::Get, None, self.properties.sent.0),
+            "CopyBlobSource" => (LoggedOperation::Get, None, None),
             "PutBlob" => (LoggedOperation::Put, self.properties.received.0, None),
             "PutBlockList" | "CopyBlob" => (LoggedOperation::Put, None, None),
             "DeleteBlob" => (LoggedOperation::Delete, None, None),

@@ -145,6 +145,21 @@ fn take_row(
         line: row.position().map_or(0, csv::Position::line),
     };
 
+    if let Some([source, destination]) = copied_objects(uri) {
+        // A large object takes several calls, of which only the first has no token.
+        if keys::query_value(uri, "rewriteToken").is_some() {
+            log.count_ignored();
+            return Ok(());
+        }
+
+        for (operation, (bucket, key)) in [(LoggedOperation::Get, source), (operation, destination)]
+        {
+            let key = &keys::decoded(key, Plus::Itself);
+            log.add_access(ParsedAccess { bucket, key, operation, ..found })?;
+        }
+        return Ok(());
+    }
+
     // Google's client libraries name the generation even when they delete the live object.
     match keys::query_value(uri, "generation").filter(|_| effect == RequestEffect::Delete) {
         Some(id) => {
@@ -199,6 +214,15 @@ fn other_kind(method: &str, uri: &str, object: &str) -> Option<RequestKind> {
         "PUT" | "POST" | "PATCH" => Some(RequestKind::Change),
         _ => None,
     })
+}
+
+/// The bucket and the encoded key of the source and of the destination. None: the request is no copy of the JSON API.
+fn copied_objects(uri: &str) -> Option<[(&str, &str); 2]> {
+    let (_, path) = uri.split('?').next()?.split_once("/storage/v1/b/")?;
+    let (source, destination) =
+        path.split_once("/rewriteTo/b/").or(path.split_once("/copyTo/b/"))?;
+
+    Some([source.split_once("/o/")?, destination.split_once("/o/")?])
 }
 
 /// The step of a multipart upload of the XML API. None: the request belongs to no such upload.

@@ -6,6 +6,9 @@ use crate::logs::access::{Access, LoggedOperation};
 use crate::logs::inventory_stats::InventoryStats;
 use crate::logs::reasons::SkipReasons;
 
+/// A log is incomplete if more than this part of its requests are of unknown kinds.
+const UNKNOWN_PART: u64 = 10;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ReadStats {
     pub lines: u64,
@@ -79,6 +82,16 @@ impl ReadStats {
         }
     }
 
+    /// Whether so many requests are of unknown kinds that the reads among them could decide a recommendation.
+    pub fn may_lack_reads(&self) -> bool {
+        self.unknown * UNKNOWN_PART > self.lines
+    }
+
+    /// Whether the log may understate the reads of a bucket.
+    pub fn may_lack_reads_of(&self, bucket: &str) -> bool {
+        self.may_lack_reads() || self.inventory.late_buckets.contains_key(bucket)
+    }
+
     /// Warnings for the reader of the results. Empty: the log is fine.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
@@ -150,6 +163,11 @@ impl ReadStats {
                  inventory gives exact sizes",
                 self.guessed
             ));
+        }
+        if self.may_lack_reads() {
+            warnings.push(
+                "the requests of unknown kinds may be reads, so no rule with retrieval fees is recommended".to_owned(),
+            );
         }
         if self.sizeless > 0 {
             warnings.push(format!(

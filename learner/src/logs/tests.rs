@@ -255,3 +255,26 @@ fn a_log_of_no_accesses_says_what_it_is_of() {
     let wanted = "is not a log line (it names no key), nor is any other of 3";
     assert!(found.contains(wanted), "{found}");
 }
+
+#[test]
+fn the_source_of_a_copy_is_read() {
+    let azure = |name: &str, key: &str, bytes: u64| {
+        format!(
+            r#"{{"time":"2025-02-10T05:04:00Z","category":"StorageWrite","operationName":"{name}","statusCode":200,"properties":{{"objectKey":"/a/b/{key}","requestBodySize":{bytes}}}}}"#
+        ) + "\n"
+    };
+    let azure = azure("PutBlob", "base/image", 70) + &azure("CopyBlobSource", "base/image", 0);
+
+    let google = "time_micros,cs_method,cs_uri,sc_status,cs_bytes,sc_bytes,cs_bucket,cs_object\n\
+        1739163840000000,PUT,/b/base/image,200,70,0,b,base/image\n\
+        1739163841000000,POST,/storage/v1/b/b/o/base%2Fimage/rewriteTo/b/b/o/copy,200,2,300,b,base/image\n";
+
+    for text in [&*azure, google] {
+        let log = crate::tests::read_text(text);
+        let accesses = log.accesses.to_vec();
+        let last = accesses.last().unwrap();
+
+        assert_eq!((accesses.len(), log.names.key(last.object)), (2, "base/image"));
+        assert_eq!((last.operation, last.size_bytes()), (LoggedOperation::Get, Some(70)));
+    }
+}

@@ -56,6 +56,8 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     if !found.status.eq_ignore_ascii_case("Enabled") {
         return Ok(rule);
     }
+
+    rule.some_uploads_days = found.abort_incomplete_multipart_upload.days;
     let expiration = found.noncurrent_version_expiration;
     if filter.tag.is_some() || !filter.tags.is_empty() {
         let keeps_newest = expiration.newer_noncurrent_versions.is_some_and(|count| count > 0);

@@ -247,6 +247,12 @@ impl<'a> Columns<'a> {
             );
             return Ok(());
         }
+        if self.wording == Provider::Azure && self.is_deleted(row) {
+            log.stats()
+                .note("soft-deleted blobs are not counted, because no rule moves or removes them");
+            return Ok(());
+        }
+
         let blob_type = self.text(row, Field::BlobType);
         if !blob_type.is_empty() && !blob_type.eq_ignore_ascii_case("BlockBlob") {
             log.stats().count_untiered(size_bytes);
@@ -389,7 +395,11 @@ impl<'a> Columns<'a> {
             }
             text => text.eq_ignore_ascii_case("false"),
         };
-        is_replaced || has(Field::Deleted) || self.is(row, Field::IsDeleted)
+        is_replaced || self.is_deleted(row)
+    }
+
+    fn is_deleted(&self, row: &StringRecord) -> bool {
+        !matches!(self.text(row, Field::Deleted), "" | "0") || self.is(row, Field::IsDeleted)
     }
 }
 

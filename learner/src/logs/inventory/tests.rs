@@ -186,12 +186,12 @@ fn azure_names_containers_and_three_kinds_of_noncurrent_versions() {
         "photos|raw/a+b%20|1|March|Cool|June",
         "photos|old|2|March|Hot|-",
         "former photos|version|3|March|Hot|-",
-        "former photos|deleted|5|March|Hot|-",
     ];
     assert_eq!(taken.rows, wanted);
     assert_eq!(taken.stats.provider.as_deref(), Some("Azure Blob Storage"));
     assert!(taken.stats.warnings()[0].starts_with("snapshots are not counted"));
-    assert!(taken.stats.warnings()[1].starts_with("1 blobs (6 B) are append or page blobs"));
+    assert!(taken.stats.warnings()[1].starts_with("soft-deleted blobs are not counted"));
+    assert!(taken.stats.warnings()[2].starts_with("1 blobs (6 B) are append or page blobs"));
     let rows = file(include_bytes!("samples/azure.parquet")).unwrap().rows;
     assert_eq!(rows, ["photos|raw/a|5|March|Hot|-", "photos|raw/b|6|March|Cool|June"]);
     let saved = file("\u{feff}My blobs\r\nNAME;content-length\r\nphotos/a;1\r\n").unwrap();
@@ -211,7 +211,7 @@ fn of_the_runs_of_a_rule_the_last_that_succeeded_counts() {
         ("06-02/all/all-manifest.json", &pending),
     ]);
     let taken = taken.unwrap();
-    assert_eq!((taken.rows.len(), taken.days), (4, vec![Some(JUNE_S)]));
+    assert_eq!((taken.rows.len(), taken.days), (3, vec![Some(JUNE_S)]));
     assert_refused(file(pending), "is \"Pending\"");
     assert_refused(file(containers), "lists containers");
 }
