@@ -152,10 +152,11 @@ fn take_row(
             return Ok(());
         }
 
-        for (operation, (bucket, key)) in [(LoggedOperation::Get, source), (operation, destination)]
-        {
+        // The other bucket of a copy has its own log, which the user may not have given.
+        let sides = [(LoggedOperation::Get, source), (operation, destination)];
+        for (operation, (_, key)) in sides.into_iter().filter(|(_, (own, _))| *own == bucket) {
             let key = &keys::decoded(key, Plus::Itself);
-            log.add_access(ParsedAccess { bucket, key, operation, ..found })?;
+            log.add_access(ParsedAccess { key, operation, ..found })?;
         }
         return Ok(());
     }

@@ -267,13 +267,14 @@ fn the_source_of_a_copy_is_read() {
 
     let google = "time_micros,cs_method,cs_uri,sc_status,cs_bytes,sc_bytes,cs_bucket,cs_object\n\
         1739163840000000,PUT,/b/base/image,200,70,0,b,base/image\n\
-        1739163841000000,POST,/storage/v1/b/b/o/base%2Fimage/rewriteTo/b/b/o/copy,200,2,300,b,base/image\n";
+        1739163841000000,POST,/storage/v1/b/b/o/base%2Fimage/rewriteTo/b/other/o/copy,200,2,300,b,base/image\n";
 
     for text in [&*azure, google] {
         let log = crate::tests::read_text(text);
         let accesses = log.accesses.to_vec();
         let last = accesses.last().unwrap();
 
+        assert_eq!(log.names.buckets, ["b"]);
         assert_eq!((accesses.len(), log.names.key(last.object)), (2, "base/image"));
         assert_eq!((last.operation, last.size_bytes()), (LoggedOperation::Get, Some(70)));
     }
