@@ -132,16 +132,19 @@ def expiration(days, selection=None):
     return {"Filter": selection or {}, "NoncurrentVersionExpiration": {"NoncurrentDays": days}}
 
 
-def assert_same_storage(found, expected):
+def assert_same_storage(found, expected, tolerance=0.03):
     for name in ("lifecycle-rules", "intelligent-tiering", "backblaze-b2", "wasabi"):
-        assert abs(option(found, name)["storage_nanousd"] / option(expected, name)["storage_nanousd"] - 1) < 0.03, name
+        ratio = option(found, name)["storage_nanousd"] / option(expected, name)["storage_nanousd"]
+        assert abs(ratio - 1) < tolerance, name
 
 
 def test_an_expiration_with_a_filter_limits_the_lifetime_of_versions(job, tmp_path):
     whole = daily_dumps(job, tmp_path, versions=28, rule=expiration(28))
-    for selection in ({"Prefix": "db/"}, {"Tag": {"Key": "kind", "Value": "dump"}}):
+
+    # Logs show no tags, so that lifetime is inferred from the inventory, to within one of the 28 days.
+    for selection, tolerance in (({"Prefix": "db/"}, 0.001), ({"Tag": {"Key": "kind", "Value": "dump"}}, 1 / 28)):
         filtered = daily_dumps(job, tmp_path, versions=28, rule=expiration(28, selection))
-        assert_same_storage(filtered, whole)
+        assert_same_storage(filtered, whole, tolerance)
         assert filtered["hosting"]["recommended"] == whole["hosting"]["recommended"]
 
 
@@ -151,10 +154,18 @@ def test_locks_keep_versions_beyond_present_and_new_expirations(job, tmp_path):
     new = daily_dumps(job, tmp_path, versions=364, lock_days=365, options=("--keep-versions", "30"))
 
     assert_same_storage(present, unlocked)
-    assert_same_storage(new, unlocked)
+
+    # Without a current rule, no version expired during the log, so the bucket was smaller at its start.
+    assert_same_storage(new, daily_dumps(job, tmp_path, versions=364))
     assert "former_versions" not in [action["what"] for action in new["actions"]]
 
 
 def test_a_short_log_shows_what_colder_classes_save_on_versions_that_never_expire(job, tmp_path):
-    hosting = daily_dumps(job, tmp_path, versions=364)["hosting"]
-    assert hosting["recommended"] == "intelligent-tiering", hosting["verdict"]
+    """No version reaches a colder access tier within 30 days, so the saving shows only as a reason against a move."""
+    report = daily_dumps(job, tmp_path, versions=364)
+    verdict = " ".join(report["hosting"]["verdict"])
+    assert report["hosting"]["recommended"] in ("stay", "intelligent-tiering"), verdict
+
+    colder_usd = re.search(r"colder storage classes may lower the cost to \$([\d,]+)", verdict)
+    assert colder_usd, verdict
+    assert int(colder_usd[1].replace(",", "")) < option(report, "stay")["month_nanousd"] / 1e9 / 4
