@@ -214,8 +214,8 @@ impl LifecycleFile {
         let by_class = self.rules.iter().filter(|rule| rule.deletes_by_class).map(|rule| {
             format!(
                 "no change of transitions is recommended in the bucket with the rule {:?}, because \
-                 that would change which objects the rule deletes: to get advice, replace its \
-                 matchesStorageClass with matchesPrefix",
+                 that would change which objects the rule deletes: to get advice, rewrite it \
+                 without matchesStorageClass, and check that it still matches only the same objects",
                 rule.name
             )
         });
