@@ -13,6 +13,7 @@
 //! actions    all advice as one list                   table      results by prefix, also as CSV
 //! compact    compression and packs, which do need Vaultaire
 //! noncurrent the cost of noncurrent versions, and what an expiration saves
+//! warnings   what the inputs do not show
 //! ```
 
 pub mod actions;
@@ -35,6 +36,7 @@ pub mod tree;
 pub mod unread;
 pub mod usage;
 mod cluster_actions;
+mod warnings;
 
 #[cfg(test)]
 mod tests;
@@ -70,14 +72,11 @@ use crate::options::Options;
 use crate::pricing::Mover;
 use crate::provider::Provider;
 use crate::report::{Bill, per_month};
-use crate::text::{days, money, size};
 
 /// Without a log, younger objects are not moved to tiers with retrieval fees, because most reads are of new objects.
 const UNLOGGED_DAYS_MIN: u32 = 30;
 
-/// A cost that the figures omit gets a warning if it may exceed the first part of the bill, and rules out a storage
-/// class if it may exceed the second.
-const SURCHARGE_WARNING_PART: i128 = 20;
+/// A cost that the figures omit rules out a storage class if it may exceed this part of the bill.
 const SURCHARGE_REFUSAL_PART: i128 = 4;
 
 /// The complete advice. Money is in nano-dollars.
@@ -114,6 +113,10 @@ pub struct Advice {
     pub bill: Option<Comparison>,
     /// Objects are in colder tiers, but the user supplied no lifecycle rules that could have moved them.
     pub lacks_present_rules: bool,
+    /// Why the savings of transitions and moves are only upper bounds. Each text continues "because".
+    pub uncertainties: Vec<String>,
+    #[serde(skip)]
+    pub has_cold_objects: bool,
     /// The first bucket whose noncurrent versions disappear without a known rule, and after how many days they do.
     #[serde(skip)]
     pub unexplained_expiration: Option<(String, u64)>,
@@ -208,6 +211,7 @@ impl Advice {
         advice.besides = besides.listed()?;
         advice.bill =
             against_bill(&survey, std::iter::once(&found.today).chain(besides.ledgers()))?;
+        advice.uncertainties = advice.find_uncertainties();
         advice.actions = actions::all(&advice, options, log.requests.sent_bytes > 0);
         advice.add_compact(book, options, &buckets);
         Ok(advice)
@@ -235,6 +239,7 @@ impl Advice {
         advice
             .besides
             .extend((noncurrent.all.versions > 0).then(|| Beside::of_noncurrent(noncurrent.all)));
+        advice.uncertainties = advice.find_uncertainties();
         advice.actions = actions::all(&advice, options, false);
         advice.add_compact(book, options, &buckets);
         Ok(advice)
@@ -254,6 +259,8 @@ impl Advice {
         }
         let rules_provider = Provider::of(book).filter(|_| options.mover == Mover::Provider);
         let is_cold = |(class, _): &(&str, u64)| present::tier_of(book, class) != book.hot;
+        let has_cold_objects = classes.iter().any(is_cold) || noncurrent_versions.has_cold_versions;
+
         Ok(Self {
             book: book.name.clone(),
             provider: book.provider.clone(),
@@ -262,9 +269,8 @@ impl Advice {
             known_classes: classes.iter().map(|(_, count)| count).sum(),
             unpriced_classes: present::unpriced(book, classes.iter().copied()),
             noncurrent_versions,
-            lacks_present_rules: rules_provider.is_some()
-                && !present.is_given
-                && (classes.iter().any(is_cold) || noncurrent_versions.has_cold_versions),
+            lacks_present_rules: rules_provider.is_some() && !present.is_given && has_cold_objects,
+            has_cold_objects,
             change: Change {
                 buckets: buckets.to_vec(),
                 present,
@@ -378,81 +384,6 @@ impl Advice {
             (_, false) => "The current rules are good: no change is certain to save anything.",
             (_, true) => "No lifecycle rule is certain to reduce the cost.",
         }
-    }
-
-    /// Warnings about the reliability of the figures. Empty: there are none.
-    pub fn warnings(&self) -> Vec<String> {
-        let mut warnings = self.log.warnings();
-        warnings.extend(self.change.present.warnings());
-        warnings.extend(self.change.warnings());
-
-        let surcharge = self.logged.as_ref().map_or(0, |logged| logged.metadata_surcharge_nanousd);
-        if self.rules_provider.is_some()
-            && surcharge * SURCHARGE_WARNING_PART > self.paid.month_nanousd
-        {
-            warnings.push(format!(
-                "HEAD and similar requests cost more in colder classes, and no saving includes that: \
-                 if they go to objects that a rule moves, subtract up to {} a month",
-                money(surcharge)
-            ));
-        }
-
-        for class in &self.unpriced_classes {
-            warnings.push(format!(
-                "{} objects are in {}, which {} does not have; they are priced as in {}",
-                class.objects, class.name, self.book, class.priced_as
-            ));
-        }
-        if let Some(listing) = self
-            .log
-            .inventory
-            .provider
-            .as_ref()
-            .filter(|name| **name != self.provider && self.rules_provider.is_some())
-        {
-            warnings.push(format!(
-                "the inventory is from {listing}, and the prices and rules are those of {}: `vaultaire costs prices show` lists the books for --prices",
-                self.provider
-            ));
-        }
-        if self.logged.as_ref().is_some_and(|logged| logged.ends_in_burst) {
-            warnings.push(
-                "the log ends in a burst of reads: tiers without retrieval fees recover that cost \
-                 through higher storage prices after the log ends, which is not counted, so they \
-                 look better than they are"
-                    .to_owned(),
-            );
-        }
-        if let Some(bytes) = self.logged.as_ref().and_then(|logged| logged.unlisted_bytes) {
-            warnings.push(format!(
-                "the inventory lacks {} that the log writes and does not delete; they are priced as \
-                 stored, which overstates costs and savings if they are gone: name the rules that expire \
-                 them with --lifecycle, or use a log that has every deletion",
-                size(bytes.cast_signed())
-            ));
-        }
-        if let Some((bucket, kept_days)) = &self.unexplained_expiration {
-            warnings.push(format!(
-                "versions that the log replaces in {bucket:?} are missing from the inventory, although \
-                 no known rule expires them: they are taken to be deleted after {}; name the bucket's \
-                 rules with --lifecycle",
-                days(*kept_days)
-            ));
-        }
-        if self.noncurrent_versions.undated_bytes > 0 {
-            warnings.push(format!(
-                "noncurrent versions of {} have no date, and count as old: add LastModifiedDate to the inventory",
-                size(self.noncurrent_versions.undated_bytes.into())
-            ));
-        }
-        if self.lacks_present_rules {
-            warnings.push(format!(
-                "some objects are not in {}: if a lifecycle rule moves them, name it with \
-                 --lifecycle, or its existing savings are counted again",
-                self.hot
-            ));
-        }
-        warnings
     }
 }
 

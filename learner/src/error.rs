@@ -196,6 +196,10 @@ pub enum Error {
         "--lifecycle is the configuration of one bucket, and the log or the inventory has {buckets}: give only the inputs of that bucket, or a file with a configuration under each bucket name"
     )]
     RulesOfOne { buckets: usize },
+    #[error(
+        "the inputs are of the Azure storage accounts {first:?} and {second:?}, and each needs its own lifecycle policy: give the log and the inventory of one account at a time"
+    )]
+    TwoAccounts { first: String, second: String },
     #[error("the inventory is empty: it lists no object")]
     NothingListed,
     #[error(

@@ -10,6 +10,7 @@
 //! notes        what could change the result  setup      a row -> its configuration and commands
 //! features     the rules of each way of staying   growth   the cost if the data keeps growing
 //! destination  a version -> its use of own disks and of another provider
+//! next_year    a noncurrent version -> its cost after the log
 //! ```
 
 pub mod assumptions;
@@ -18,6 +19,7 @@ pub mod option;
 mod occupancy;
 mod features;
 mod growth;
+mod next_year;
 mod quantities;
 mod destination;
 mod workload;

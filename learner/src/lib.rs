@@ -50,6 +50,7 @@ pub mod pricing;
 pub mod report;
 pub mod stock;
 pub mod default_tiers;
+pub mod one_zone;
 pub mod options;
 pub mod stake;
 pub mod risk;

@@ -22,13 +22,14 @@ pub mod noncurrent;
 pub mod tags;
 pub mod terraform;
 
-use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
+use vaultaire_proto::prices::{Book, Tier};
 
 use crate::default_tiers;
 use crate::lifecycle::noncurrent::NoncurrentRule;
 use crate::objects::history::{Life, TierStep};
 use crate::objects::points::end_of_day;
+use crate::one_zone;
 use crate::pricing::{idle_price, is_colder};
 use crate::provider::Provider;
 
@@ -67,6 +68,8 @@ pub struct Lifecycle {
     /// Objects below the provider's minimum move to archives all the same. Amazon does so where the
     /// rules were not changed since September 2024.
     pub archives_small: bool,
+    /// The fewest days after which a rule deletes noncurrent versions that it selects by something that logs do not show.
+    pub selected_versions_days: Option<u32>,
 }
 
 impl Rule {
@@ -168,16 +171,30 @@ pub fn steps_from_start(book: &Book, life: &Life, due: Vec<TierStep>) -> Vec<Tie
 pub fn descent(book: &Book, tier: usize, due: impl Iterator<Item = TierStep>) -> Vec<TierStep> {
     let mut steps: Vec<TierStep> = Vec::new();
     for step in due.filter(|step| step.tier != book.hot) {
+        let rival = steps.pop_if(|last| last.at_s == step.at_s);
         let from = &book.tiers[steps.last().map_or(tier, |last| last.tier)];
         let to = &book.tiers[step.tier];
 
-        // Amazon has no transition from Intelligent-Tiering to STANDARD_IA.
-        if is_colder(from, to) && idle_price(to) <= idle_price(from) {
-            steps.pop_if(|last| last.at_s == step.at_s);
-            steps.push(step);
-        }
+        // Of the steps that are due at once, the one to the coldest tier is taken.
+        let is_coldest = rival.is_none_or(|rival| is_cheaper(&book.tiers[rival.tier], to));
+        steps.extend(if is_coldest && has_transition(from, to) { Some(step) } else { rival });
     }
     steps
+}
+
+/// Whether a provider's rule can move an object from one tier to another.
+pub fn has_transition(from: &Tier, to: &Tier) -> bool {
+    if from.name == one_zone::CLASS {
+        return to.restore.is_some();
+    }
+
+    let leaves_automatic_tier = to.name == one_zone::CLASS && from.native.is_some();
+    leaves_automatic_tier || is_cheaper(from, to)
+}
+
+/// Both at once and after any idle time. So Amazon has no transition from Intelligent-Tiering to Standard-IA.
+fn is_cheaper(from: &Tier, to: &Tier) -> bool {
+    is_colder(from, to) && idle_price(to) <= idle_price(from)
 }
 
 /// The minimum size for transitions. For a provider without lifecycle rules, it is the most common minimum.

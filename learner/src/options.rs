@@ -59,7 +59,10 @@ pub struct Options {
 impl Options {
     /// The tiers that objects may use.
     pub fn allowed(&self, book: &Book) -> Vec<usize> {
-        let is_allowed = |tier: &usize| self.allow_archive || book.tiers[*tier].restore.is_none();
+        let is_allowed = |index: &usize| {
+            let tier = &book.tiers[*index];
+            !tier.is_excluded && (self.allow_archive || tier.restore.is_none())
+        };
         (0..book.tiers.len()).filter(is_allowed).collect()
     }
 }

@@ -82,6 +82,9 @@ pub struct Tier {
     pub takes_packs: bool,
     /// Whether a node uploads each blob to a cloud backend of this tier. This comes from the cluster's backends.
     pub takes_uploads: bool,
+    /// Whether the tier only prices the objects that its owner puts there, and no plan or advice may choose it. No file
+    /// has this field.
+    pub is_excluded: bool,
 }
 
 /// A speed at which archived objects can be restored.

@@ -9,6 +9,7 @@ DAY_S = 86_400
 START_S = 20_089 * DAY_S
 TB = 10**12
 SIMULATION_MAX_S = 300
+TAG = {"Tag": {"Key": "kind", "Value": "dump"}}
 
 
 def simulate(job, folder, old_objects, requests, *options):
@@ -132,20 +133,26 @@ def expiration(days, selection=None):
     return {"Filter": selection or {}, "NoncurrentVersionExpiration": {"NoncurrentDays": days}}
 
 
-def assert_same_storage(found, expected, tolerance=0.03):
+def assert_same_storage(found, expected):
     for name in ("lifecycle-rules", "intelligent-tiering", "backblaze-b2", "wasabi"):
         ratio = option(found, name)["storage_nanousd"] / option(expected, name)["storage_nanousd"]
-        assert abs(ratio - 1) < tolerance, name
+        assert abs(ratio - 1) < 0.03, name
 
 
 def test_an_expiration_with_a_filter_limits_the_lifetime_of_versions(job, tmp_path):
     whole = daily_dumps(job, tmp_path, versions=28, rule=expiration(28))
-
-    # Logs show no tags, so that lifetime is inferred from the inventory, to within one of the 28 days.
-    for selection, tolerance in (({"Prefix": "db/"}, 0.001), ({"Tag": {"Key": "kind", "Value": "dump"}}, 1 / 28)):
+    for selection in ({"Prefix": "db/"}, TAG):
         filtered = daily_dumps(job, tmp_path, versions=28, rule=expiration(28, selection))
-        assert_same_storage(filtered, whole, tolerance)
+        assert_same_storage(filtered, whole)
         assert filtered["hosting"]["recommended"] == whole["hosting"]["recommended"]
+
+    prefixed = daily_dumps(job, tmp_path, versions=28, rule=expiration(28, {"Prefix": "db/"}))
+    assert abs(option(prefixed, "stay")["month_nanousd"] / option(whole, "stay")["month_nanousd"] - 1) < 0.001
+
+
+def test_an_expiration_by_tag_counts_before_it_has_deleted_a_version_of_the_log(job, tmp_path):
+    whole, tagged = (daily_dumps(job, tmp_path, versions=35, rule=expiration(35, selection)) for selection in ({}, TAG))
+    assert_same_storage(tagged, whole)
 
 
 def test_locks_keep_versions_beyond_present_and_new_expirations(job, tmp_path):
@@ -161,10 +168,9 @@ def test_locks_keep_versions_beyond_present_and_new_expirations(job, tmp_path):
 
 
 def test_a_short_log_shows_what_colder_classes_save_on_versions_that_never_expire(job, tmp_path):
-    """No version reaches a colder access tier within 30 days, so the saving shows only as a reason against a move."""
     report = daily_dumps(job, tmp_path, versions=364)
     verdict = " ".join(report["hosting"]["verdict"])
-    assert report["hosting"]["recommended"] in ("stay", "intelligent-tiering"), verdict
+    assert report["hosting"]["recommended"] == "intelligent-tiering", verdict
 
     colder_usd = re.search(r"colder storage classes may lower the cost to \$([\d,]+)", verdict)
     assert colder_usd, verdict

@@ -148,9 +148,9 @@ impl Writer<'_> {
                 days(logged_days)
             );
         }
+        details.extend(advice.uncertainty_in_words().map(|sentence| format!(" {sentence}")));
         if advice.logged.is_some() && advice.log.reads == 0 {
-            details += " The log has no read at all. If reads are not logged, the rules may cost more \
-                        than they save.";
+            details += " With reads, the rules may cost more than they save.";
         }
         if advice.logged.is_none() {
             details += " An inventory shows no deletions: for objects that your programs delete or \
@@ -161,6 +161,7 @@ impl Writer<'_> {
         }
         Some(Action {
             commands: self.set_rules(None),
+            is_at_most: !advice.uncertainties.is_empty(),
             ..Action::new(ActionKind::Rules, title, month.saving_nanousd, details)
         })
     }

@@ -63,7 +63,7 @@ impl Advice {
         else {
             return;
         };
-        let details = format!(
+        let mut details = format!(
             "A cluster moves each object to a colder or warmer tier based on a forecast of its \
              next read. Over the period of the log it would have saved {} of today's bill{}. The \
              cluster's servers are not deducted. Its loss budget is {}, and repeated reads of a \
@@ -76,6 +76,8 @@ impl Advice {
             },
             money(figures.budget_nanousd.values().sum()),
         );
+        details.extend(self.uncertainty_in_words().map(|sentence| format!(" {sentence}")));
+
         let live = |(bucket, budget): (&String, &i128)| {
             format!(
                 "vaultaire tier bucket {} --live --risk {:.2}usd",
@@ -85,8 +87,11 @@ impl Advice {
         };
         let title = "Serve the bucket through Vaultaire, and enable automatic tiering".to_owned();
         let commands = figures.budget_nanousd.iter().take(BUCKETS_MAX).map(live).collect();
-        self.actions
-            .push(Action { commands, ..Action::new(ActionKind::Vaultaire, title, more, details) });
+        self.actions.push(Action {
+            commands,
+            is_at_most: !self.uncertainties.is_empty(),
+            ..Action::new(ActionKind::Vaultaire, title, more, details)
+        });
         self.actions.sort_by_key(|action| Reverse(action.month_nanousd));
     }
 }

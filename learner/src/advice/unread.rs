@@ -7,8 +7,7 @@ use vaultaire_proto::prices::Book;
 use crate::advice::plan::Bucket;
 use crate::advice::tariff::Tariff;
 use crate::advice::usage::Stock;
-use crate::lifecycle::bytes_min;
-use crate::pricing::is_colder;
+use crate::lifecycle::{bytes_min, has_transition};
 use crate::provider::Provider;
 
 /// The result of moving every object that would cost less there to one tier.
@@ -42,7 +41,7 @@ pub fn by_tier(book: &Book, allowed: &[usize], buckets: &[Bucket]) -> Vec<Unread
         for (from, stock) in stocks(buckets).filter(|(_, stock)| stock.mean_bytes() >= moves_from) {
             let [here, there] = [from, to].map(|tier| Tariff::of(book, tier, stock.mean_bytes()));
             let saves = here.storage_after(stock.mean_days()) - there.storage_after(f64::MAX);
-            if saves > 0.0 && is_colder(&book.tiers[from], &book.tiers[to]) {
+            if saves > 0.0 && has_transition(&book.tiers[from], &book.tiers[to]) {
                 objects += stock.objects;
                 saving += saves * Tariff::month_days(book) * stock.objects as f64;
                 fee += there.transition * stock.objects as f64;

@@ -12,9 +12,6 @@ use crate::objects::history::{Life, TierStep};
 use crate::objects::points::end_of_day;
 use crate::pricing::{Itinerary, is_colder};
 
-/// The class that is priced in place of one that the book lacks. Both are read and charged alike.
-const ALIKE: [(&str, &str); 1] = [("ONEZONE_IA", "STANDARD_IA")];
-
 /// Providers apply a rule up to this long after it is due, and inventories can lag as much.
 const RULES_LATE_S: u64 = 2 * DAY_S;
 
@@ -233,10 +230,9 @@ impl<'a> Present<'a> {
     }
 }
 
-/// The tier of a class, or the one that is most like it.
+/// The tier of a class, or the hot tier if the book lacks the class.
 pub fn tier_of(book: &Book, class: &str) -> usize {
-    let alike = || ALIKE.iter().find(|(name, _)| *name == class).map(|(_, alike)| *alike);
-    known_tier(book, class).or_else(|| book.tier(alike()?)).unwrap_or(book.hot)
+    known_tier(book, class).unwrap_or(book.hot)
 }
 
 fn known_tier(book: &Book, class: &str) -> Option<usize> {

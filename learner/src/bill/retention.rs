@@ -49,8 +49,8 @@ struct Observed {
     missing_after_s: Option<u64>,
     /// The listed bytes that no known rule expires, by the days for which they had been noncurrent.
     listed_bytes_by_days: BTreeMap<u64, u128>,
-    /// `missing_after_s`, if the listed versions agree with it.
-    usual_s: Option<u64>,
+    /// The days after which versions are deleted, if the missing and the listed ones agree on that.
+    usual_days: Option<u32>,
 }
 
 impl<'a> Retention<'a> {
@@ -63,7 +63,9 @@ impl<'a> Retention<'a> {
             retention.observe_key(&key, &rules[key.bucket as usize]);
         }
 
-        retention.buckets.values_mut().for_each(Observed::conclude);
+        for (bucket, observed) in &mut retention.buckets {
+            observed.conclude(rules[*bucket as usize].selected_versions_days);
+        }
         Ok(retention)
     }
 
@@ -135,8 +137,8 @@ impl<'a> Retention<'a> {
     /// The buckets in which something other than the known rules deletes versions, each with the days after which it
     /// usually does.
     pub fn unexplained_days(&self) -> impl Iterator<Item = (u32, u64)> {
-        let usual = self.buckets.iter().filter_map(|(bucket, one)| Some((*bucket, one.usual_s?)));
-        usual.map(|(bucket, usual_s)| (bucket, usual_s.div_ceil(DAY_S)))
+        let missing = self.buckets.iter().filter(|(_, one)| one.missing_after_s.is_some());
+        missing.filter_map(|(bucket, one)| Some((*bucket, one.usual_days?.into())))
     }
 
     /// When a version is deleted if nothing changes, which may be after the log. None: never, as far as is known.
@@ -155,11 +157,11 @@ impl<'a> Retention<'a> {
             None if version.is_undated() => None,
             Some(at_s) if by_rule_s.is_some_and(|by_rule_s| by_rule_s <= at_s + LAG_S) => by_rule_s,
             Some(at_s) => {
-                let kept_s = observed.and_then(|observed| observed.missing_after_s);
-                Some(kept_s.map_or(at_s, |kept_s| at_s.min(noncurrent_s + kept_s)))
+                let kept_days = observed.and_then(Observed::missing_after_days);
+                Some(kept_days.map_or(at_s, |days| at_s.min(due_s(noncurrent_s, days))))
             }
             None => by_rule_s.or_else(|| {
-                let usual_s = noncurrent_s + observed?.usual_s?;
+                let usual_s = due_s(noncurrent_s, observed?.usual_days?);
                 let is_overdue = listed_s.is_some_and(|at_s| at_s > usual_s + LAG_S);
                 self.unlocked_s(version, usual_s).filter(|_| !is_overdue)
             }),
@@ -216,7 +218,7 @@ impl<'a> Retention<'a> {
 
         // A bucket whose versions are all much younger has not yet expired any.
         let oldest_s = self.buckets.get(&version.bucket).map_or(0, |observed| observed.oldest_s);
-        let has_expired_some = oldest_s + LAG_S >= (end_s - noncurrent_s) / 5 * 4;
+        let has_expired_some = has_reached(oldest_s, end_s - noncurrent_s);
 
         // If a rule has made the version noncurrent, the log shows only its upload.
         let expires_days = version.rules.expires_days(version.key, version.size_bytes);
@@ -261,11 +263,35 @@ impl Noncurrent<'_> {
 }
 
 impl Observed {
-    /// A few missing versions, as after gaps in the log, say nothing about a bucket that keeps older ones.
-    fn conclude(&mut self) {
-        self.usual_s = self.missing_after_s.filter(|after_s| {
-            let older = self.listed_bytes_by_days.range((after_s + LAG_S) / DAY_S + 1..);
-            older.map(|(_, bytes)| bytes).sum::<u128>() < self.missing_bytes
+    /// `selected_days` are those of a rule that may apply to any share of the versions, as by their tags.
+    fn conclude(&mut self, selected_days: Option<u32>) {
+        // A few missing versions, as after gaps in the log, say nothing about a bucket that keeps older ones.
+        let by_missing = self
+            .missing_after_days()
+            .filter(|days| self.bytes_older_than(*days) < self.missing_bytes);
+
+        // The listed versions end at the age of the rule, although it has deleted none of the log's yet.
+        let by_rule = selected_days.filter(|days| {
+            self.bytes_older_than(*days) == 0
+                && has_reached(self.oldest_s, u64::from(*days) * DAY_S)
         });
+
+        self.usual_days = by_missing.or(by_rule);
     }
+
+    /// A provider's rule counts whole days, and acts at the next midnight.
+    fn missing_after_days(&self) -> Option<u32> {
+        u32::try_from(self.missing_after_s? / DAY_S).ok()
+    }
+
+    /// The listed bytes that an expiration after some days would have deleted by now.
+    fn bytes_older_than(&self, days: u32) -> u128 {
+        let older = self.listed_bytes_by_days.range(u64::from(days) + LAG_S / DAY_S + 1..);
+        older.map(|(_, bytes)| bytes).sum()
+    }
+}
+
+/// Whether the oldest listed version is close enough to a lifetime that earlier ones have probably expired.
+fn has_reached(oldest_s: u64, lifetime_s: u64) -> bool {
+    oldest_s + LAG_S >= lifetime_s / 5 * 4
 }

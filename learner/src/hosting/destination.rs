@@ -53,7 +53,7 @@ pub fn all(inputs: Inputs<'_>) -> Vec<Destination<'_>> {
 
     let is_plain = |tier: &usize| {
         let tier = &book.tiers[*tier];
-        tier.restore.is_none() && tier.native.is_none()
+        tier.restore.is_none() && tier.native.is_none() && !tier.is_excluded
     };
     let current_classes = (0..book.tiers.len()).filter(is_plain).map(|tier| (book, tier));
     let classes = others.iter().map(|book| (book, book.hot)).chain(current_classes);

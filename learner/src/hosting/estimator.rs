@@ -57,6 +57,7 @@ impl<'a> Estimator<'a> {
     /// `days_needed` shows what the age rule costs.
     pub fn provider_features(&self, days_needed: u64) -> Vec<HostingOption> {
         let book = self.inputs.book;
+        let unchanged = self.workload.features[0];
 
         let options = self.workload.features.iter().map(|found| {
             let (name, description) = self.describe(found.feature);
@@ -80,6 +81,8 @@ impl<'a> Estimator<'a> {
             HostingOption {
                 objection,
                 growth_month_nanousd: amount(rent(book, found.growth_price, self.growth_bytes())),
+                noncurrent_saving_nanousd: unchanged.noncurrent_month_nanousd
+                    - found.noncurrent_month_nanousd,
                 ..HostingOption::new(name, description, Kind::Feature(found.feature), costs)
             }
         });

@@ -50,6 +50,10 @@ pub struct HostingOption {
     /// What an average month of the ranking costs in addition if the data keeps growing as in the log.
     #[serde(skip)]
     pub growth_month_nanousd: i128,
+    /// What a way of staying saves in an average month of the year after the log, on the versions that are noncurrent
+    /// by then.
+    #[serde(skip)]
+    pub noncurrent_saving_nanousd: i128,
     pub redundancy: String,
     /// The failures that lose no objects. The text continues "survives".
     pub survives: String,
@@ -146,6 +150,7 @@ impl HostingOption {
             ranked_cost_nanousd: 0,
             rank: 0,
             growth_month_nanousd: 0,
+            noncurrent_saving_nanousd: 0,
             redundancy: if is_moved { "provider's" } else { "as today" }.to_owned(),
             survives: survives.to_owned(),
             needs_vaultaire,

@@ -79,6 +79,10 @@ impl Setup<'_> {
             dollars(option.costs.exit_fee_nanousd)
         ));
 
+        let uncertainty =
+            self.inputs.advice.uncertainty_in_words().filter(|_| !self.steps.is_empty());
+        text.extend(uncertainty.as_deref().map(comment));
+
         for (index, step) in self.steps.iter().enumerate() {
             text += "\n";
             text += &comment(&format!("{}. {}", index + 1, step.instruction));

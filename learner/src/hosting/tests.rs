@@ -2,8 +2,10 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod autoclass;
+mod one_zone;
 mod ranking;
 mod setups;
+mod uncertainties;
 mod versions;
 
 use std::collections::BTreeMap;
@@ -19,6 +21,7 @@ use crate::lifecycle::Lifecycle;
 use crate::lifecycle::file::LifecycleFile;
 use crate::progress::Progress;
 use crate::simulator::simulate;
+use crate::tests::old_objects::read_with_inventory;
 use crate::tests::read;
 
 /// 2025-01-01.
@@ -49,7 +52,16 @@ impl Simulation {
     }
 
     fn of_log(log: Log, options: Options) -> Self {
-        let book = books::builtin();
+        Self::at(books::builtin(), log, options)
+    }
+
+    /// `rules` is the text of the current lifecycle rules.
+    fn with_rules(book: Book, log: Log, rules: &str) -> Self {
+        let present_rules = LifecycleFile::parse(rules, &book).unwrap();
+        Self::at(book, log, Options { present_rules, allow_archive: false, ..Options::default() })
+    }
+
+    fn at(book: Book, log: Log, options: Options) -> Self {
         let advice = Advice::of_log(&log, &book, &options).unwrap();
         let providers = providers::to_compare(&book, Vec::new()).unwrap();
         Self { log, book, options, advice, report: None, providers }
@@ -84,6 +96,15 @@ fn line(day: u64, key: &str, operation: &str, size_bytes: u64) -> String {
 /// One object that is written on the first day and never read. An empty one ends the log.
 fn unread(size_bytes: u64, days: u64) -> String {
     line(0, "data", "PUT", size_bytes) + &line(days, "end", "PUT", 0)
+}
+
+/// Ten old objects of 1 TiB in a storage class, and a year in which only one byte is read.
+fn idle_objects_in(class: &str) -> Log {
+    let rows = (0..10).map(|key| format!("b,{key},{},2023-01-01T00:00:00Z,{class}\n", 1024 * GIB));
+    let inventory =
+        format!("Bucket,Key,Size,LastModifiedDate,StorageClass\n{}", String::from_iter(rows));
+
+    read_with_inventory(&(line(0, "small", "GET", 1) + &line(365, "small", "GET", 1)), &inventory)
 }
 
 /// 360 days in which one object is read every day.

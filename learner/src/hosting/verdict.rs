@@ -104,7 +104,27 @@ impl Judge<'_> {
                 && self.has_action(&[ActionKind::Rules])
         };
         let best = self.cheapest(options, saves).or_else(|| self.cheapest(options, saves_later));
-        best.unwrap_or(stay)
+        let best = best.unwrap_or(stay);
+
+        // The forecast of the recommended rules has no noncurrent versions.
+        let saves_more_later = |option: &HostingOption| {
+            let gain = self.expected_saving(option, stay) - self.expected_saving(best, stay);
+            matches!(option.kind, Kind::Feature(Feature::IntelligentTiering(_)))
+                && option.noncurrent_saving_nanousd > best.noncurrent_saving_nanousd
+                && gain >= SAVING_MIN_NANOUSD
+        };
+        self.cheapest(options, saves_more_later).unwrap_or(best)
+    }
+
+    /// The monthly saving of a way of staying: in the log, or in the following year if that is known to be more.
+    fn expected_saving(&self, option: &HostingOption, stay: &HostingOption) -> i128 {
+        let logged = stay.month_nanousd - option.month_nanousd;
+        let on_current_objects = match option.kind {
+            Kind::Feature(Feature::LifecycleRules) => self.advice.outlook.month().saving_nanousd,
+            _ => logged.min(0),
+        };
+
+        logged.max(on_current_objects + option.noncurrent_saving_nanousd)
     }
 
     pub fn recommended<'o>(&self, options: &'o [HostingOption]) -> &'o HostingOption {
@@ -120,10 +140,18 @@ impl Judge<'_> {
 
         if recommended.saving_nanousd >= SAVING_MIN_NANOUSD {
             sentences.push(format!(
-                "It saves {} a month, or {} of the current cost.",
+                "It saves {}{} a month, or {} of the current cost.",
+                if self.advice.uncertainties.is_empty() { "" } else { "up to " },
                 dollars(recommended.saving_nanousd),
                 share(recommended.saving_nanousd, stay.month_nanousd)
             ));
+        } else if matches!(recommended.kind, Kind::Feature(feature) if feature != Feature::Stay) {
+            let later = "Its rules are expected to save only after the period of this log.";
+            sentences.push(later.to_owned());
+        }
+
+        if recommended.kind != stay.kind {
+            sentences.extend(self.advice.uncertainty_in_words());
         }
 
         if recommended.costs.exit_fee_nanousd >= SAVING_MIN_NANOUSD {
@@ -136,13 +164,6 @@ impl Judge<'_> {
         }
 
         sentences.extend(self.about_risks(recommended));
-
-        if recommended.kind == Kind::Feature(Feature::LifecycleRules)
-            && recommended.saving_nanousd < SAVING_MIN_NANOUSD
-        {
-            let later = "The recommended lifecycle rules are expected to save only after the period of this log.";
-            sentences.push(later.to_owned());
-        }
 
         if self.is_log_too_short {
             let short = "The log covers less than a week, which is too little to recommend a move or a cluster.";

@@ -13,6 +13,7 @@ use crate::bill::stored::{Replayed, StoredVersion};
 use crate::error::Error;
 use crate::hosting::destination::{self, Destination, MovedVersion, Split};
 use crate::hosting::growth::{self, Growth, Horizon};
+use crate::hosting::next_year::{self, NextYear};
 use crate::hosting::occupancy::Occupancy;
 use crate::hosting::option::Feature;
 use crate::hosting::quantities::{HOUR_S, Quantities, Remaining, Spans, byte_seconds, parts};
@@ -56,12 +57,22 @@ pub struct FeatureBill {
     pub bill: ByKind,
     /// The storage price of the data by which the buckets grow.
     pub growth_price: NanoUsd,
+    /// An average month of the year after the log, for the versions that are noncurrent at its end.
+    pub noncurrent_month_nanousd: i128,
+}
+
+#[derive(Clone)]
+struct FeatureSums<'a> {
+    ledger: Ledger<'a>,
+    /// The sum of [`Horizon::weighted_price`].
+    weighted_price: u128,
+    /// The sum of [`NextYear::cost`].
+    next_year: ExactAmount,
 }
 
 /// The sums of one thread.
 struct Sums<'a> {
-    /// For each feature, also the sum of [`Horizon::weighted_price`].
-    features: Vec<(Ledger<'a>, u128)>,
+    features: Vec<FeatureSums<'a>>,
     with_expiration: Ledger<'a>,
     noncurrent_in_cluster: Ledger<'a>,
     all: Quantities,
@@ -84,6 +95,7 @@ struct Scan<'a> {
     /// How long backups retain deleted data.
     retention_s: u64,
     horizon: Horizon,
+    next_year: NextYear<'a>,
     destinations: &'a [Destination<'a>],
     /// The storage classes that rules may use, and their lowest price.
     classes: Vec<&'a Tier>,
@@ -107,6 +119,7 @@ impl<'a> Workload<'a> {
             moved_rules: buckets.map(|bucket| features::with_expiration(inputs, bucket)).collect(),
             retention_s: u64::from(assumptions.backup_days) * DAY_S,
             horizon: Horizon::new(window, assumptions.months),
+            next_year: NextYear::after(window, book),
             destinations: &destinations,
             classes: options.allowed(book).into_iter().map(|tier| &book.tiers[tier]).collect(),
             cheapest_price: cheapest_price(inputs),
@@ -121,12 +134,17 @@ impl<'a> Workload<'a> {
 
         let mut features = Vec::new();
         let mut settled_months = Vec::new();
-        for (feature, (ledger, weighted_price)) in available.into_iter().zip(&sums.features) {
-            let bill = Bill::of(ledger, &log.names)?;
-            let growth_price = sums.growth.average_price(*weighted_price);
+        for (feature, own) in available.into_iter().zip(&sums.features) {
+            let bill = Bill::of(&own.ledger, &log.names)?;
+            let noncurrent_year = book.rounded(own.next_year).ok_or(Error::TooLarge)?;
 
             settled_months.extend(settled_month(&bill, window));
-            features.push(FeatureBill { feature, bill: bill.by_kind, growth_price });
+            features.push(FeatureBill {
+                feature,
+                bill: bill.by_kind,
+                growth_price: sums.growth.average_price(own.weighted_price),
+                noncurrent_month_nanousd: per_month(noncurrent_year.0, next_year::DAYS),
+            });
         }
 
         Ok(Self {
@@ -168,8 +186,14 @@ fn settled_month(bill: &Bill, window: Window) -> Option<i128> {
 impl<'a> Scan<'a> {
     fn empty_sums(&self) -> Sums<'a> {
         let survey = self.survey;
+        let feature = FeatureSums {
+            ledger: survey.ledger(),
+            weighted_price: 0,
+            next_year: ExactAmount::ZERO,
+        };
+
         Sums {
-            features: vec![(survey.ledger(), 0); self.feature_rules.len()],
+            features: vec![feature; self.feature_rules.len()],
             with_expiration: survey.ledger(),
             noncurrent_in_cluster: survey.ledger(),
             all: Quantities::default(),
@@ -189,17 +213,20 @@ impl<'a> Scan<'a> {
         let cards = self.survey.book.cards(version.life.size_bytes);
         let moved = replay.under(version, &self.moved_rules[bucket]);
         let is_lasting = moved.as_ref().is_some_and(growth::is_lasting);
+        let noncurrent_s = version.noncurrent.map(|noncurrent| noncurrent.times.noncurrent_s);
+        let is_noncurrent = noncurrent_s.is_some_and(|at_s| at_s < self.survey.window.until_s);
 
-        for (rules, (ledger, weighted_price)) in self.feature_rules.iter().zip(&mut sums.features) {
-            let Some(Replayed { life, itinerary, .. }) = replay.under(version, &rules[bucket])
-            else {
-                continue;
-            };
-            self.charge(&cards, &life, &itinerary, ledger);
+        for (rules, own) in self.feature_rules.iter().zip(&mut sums.features) {
+            let Some(replayed) = replay.under(version, &rules[bucket]) else { continue };
+            let life = &replayed.life;
+            let due = || replay.due_steps(version, &rules[bucket]);
+            self.charge(&cards, life, &replayed.itinerary, &mut own.ledger);
 
             if is_lasting {
-                let due = replay.due_steps(version, &rules[bucket]);
-                *weighted_price += self.horizon.weighted_price(self.survey.book, &life, due);
+                own.weighted_price += self.horizon.weighted_price(self.survey.book, life, due());
+            }
+            if is_noncurrent && !life.has_ended {
+                own.next_year += self.next_year.cost(&replayed, due(), &cards);
             }
         }
 
@@ -341,9 +368,10 @@ impl Sums<'_> {
     }
 
     fn merge(&mut self, other: Self) {
-        for ((ledger, weighted_price), theirs) in self.features.iter_mut().zip(other.features) {
-            ledger.merge(theirs.0);
-            *weighted_price += theirs.1;
+        for (own, theirs) in self.features.iter_mut().zip(other.features) {
+            own.ledger.merge(theirs.ledger);
+            own.weighted_price += theirs.weighted_price;
+            own.next_year += theirs.next_year;
         }
 
         self.with_expiration.merge(other.with_expiration);

@@ -119,20 +119,43 @@ impl Change {
         Some(format!("the new expiration deletes noncurrent versions earlier than {names}"))
     }
 
+    /// The first bucket that has Google's Autoclass.
+    pub fn autoclass_bucket(&self) -> Option<&str> {
+        let mut buckets = self.buckets.iter().map(String::as_str);
+        buckets.find(|bucket| self.present.has_autoclass(bucket) == Some(true))
+    }
+
     pub fn warnings(&self) -> Vec<String> {
-        self.missing_buckets_warning().into_iter().chain(self.expiration_warnings()).collect()
+        let autoclass = self.autoclass_bucket().map(|bucket| {
+            format!(
+                "a bucket with Autoclass, such as {bucket:?}, gets no transitions; its objects are \
+                 priced in their listed classes, with retrieval fees that Autoclass does not charge"
+            )
+        });
+
+        let warnings = [autoclass, self.missing_buckets_warning(), self.small_objects_warning()];
+        warnings.into_iter().flatten().chain(self.expiration_warnings()).collect()
+    }
+
+    /// The setting is an option of Amazon's command, and no part of a rules file.
+    fn small_objects_warning(&self) -> Option<String> {
+        let bucket = self.buckets.iter().find(|bucket| self.present.archives_small(bucket))?;
+
+        Some(format!(
+            "applying any rules file stops the transitions of objects below 128 KiB to archives in \
+             {bucket:?}, and the estimates include that; to keep these transitions, add \
+             --transition-default-minimum-object-size varies_by_storage_class to the command"
+        ))
     }
 
     /// A bucket without rules looks the same in a file as one whose rules could not be fetched.
     fn missing_buckets_warning(&self) -> Option<String> {
-        if self.present.rules.is_empty() {
+        let is_described = |bucket: &String| self.present.describes(bucket);
+        if self.present.rules.is_empty() && !self.buckets.iter().any(is_described) {
             return None;
         }
 
-        let mut missing = self
-            .buckets
-            .iter()
-            .filter(|bucket| self.present.configuration(bucket).next().is_none());
+        let mut missing = self.buckets.iter().filter(|bucket| !is_described(bucket));
         let first = missing.next()?;
 
         Some(format!(

@@ -14,7 +14,7 @@ impl Provider {
             }
             Self::Azure => format!("az storage account management-policy show {AZURE_ACCOUNT}"),
             Self::Google => format!(
-                "gcloud storage buckets describe {} --format='json(lifecycle_config)'",
+                "gcloud storage buckets describe {} --format='json(name,lifecycle_config,autoclass)'",
                 quoted(&format!("gs://{bucket}"))
             ),
         }

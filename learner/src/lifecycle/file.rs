@@ -30,8 +30,18 @@ pub struct LifecycleFile {
     /// It is the configuration of one bucket, and does not say of which.
     pub is_of_one: bool,
     pub rules: Vec<FileRule>,
-    /// The configurations by which small objects move to archives. None: the only one.
-    archiving_small: Vec<Option<String>>,
+    settings: Vec<BucketSettings>,
+}
+
+/// What a file says of a bucket besides its rules.
+#[derive(Clone, Debug)]
+struct BucketSettings {
+    /// None: the file has only one configuration.
+    bucket: Option<String>,
+    /// Whether small objects move to archives.
+    archives_small: bool,
+    /// None: the file does not say.
+    has_autoclass: Option<bool>,
 }
 
 /// A rule of a file, with the parts of it that can be priced.
@@ -105,8 +115,11 @@ impl LifecycleFile {
                 read.rules.push(FileRule { configuration: name.cloned(), ..rule });
             }
             read.is_of_one = name.is_none() && provider != Provider::Azure;
-            read.archiving_small
-                .extend(amazon::archives_small(configuration).then(|| name.cloned()));
+            read.settings.push(BucketSettings {
+                bucket: name.cloned(),
+                archives_small: amazon::archives_small(configuration),
+                has_autoclass: google::has_autoclass(configuration),
+            });
         }
         Ok(read)
     }
@@ -127,8 +140,30 @@ impl LifecycleFile {
         Lifecycle {
             rules: rules.collect(),
             noncurrent: noncurrent.map(|(_, part)| part.clone()).collect(),
-            archives_small: self.archiving_small.iter().any(|name| is_meant(name, bucket)),
+            archives_small: self.archives_small(bucket),
+            selected_versions_days: self
+                .configuration(bucket)
+                .filter_map(|(_, rule)| rule.selected_versions_days)
+                .min(),
         }
+    }
+
+    fn settings(&self, bucket: &str) -> Option<&BucketSettings> {
+        self.settings.iter().find(|settings| is_meant(&settings.bucket, bucket))
+    }
+
+    /// Whether the file has a configuration for a bucket, even one without rules.
+    pub fn describes(&self, bucket: &str) -> bool {
+        self.settings(bucket).is_some()
+    }
+
+    pub fn archives_small(&self, bucket: &str) -> bool {
+        self.settings(bucket).is_some_and(|settings| settings.archives_small)
+    }
+
+    /// None: the file does not say.
+    pub fn has_autoclass(&self, bucket: &str) -> Option<bool> {
+        self.settings(bucket)?.has_autoclass
     }
 
     /// One configuration, from its rules as the provider's command takes them.
@@ -188,7 +223,7 @@ impl LifecycleFile {
     }
 
     /// Whether transitions may be added to a bucket without changing which objects its rules delete or move. `is_kept`
-    /// says by its index whether a rule stays.
+    /// says by its index whether a rule stays. Google refuses any transition in a bucket with Autoclass.
     pub fn takes_transitions(
         &self,
         bucket: &str,
@@ -199,6 +234,7 @@ impl LifecycleFile {
         let mut exempt_tiers = kept.flat_map(|(_, rule)| &rule.exempt_tiers);
 
         !self.deletes_by_class(bucket)
+            && self.has_autoclass(bucket) != Some(true)
             && !exempt_tiers.any(|tier| transitions.iter().any(|new| new.tier == *tier))
     }
 
@@ -208,7 +244,7 @@ impl LifecycleFile {
     }
 
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        let empty = (self.is_given && self.rules.is_empty()).then(|| {
+        let empty = (self.is_given && self.settings.is_empty()).then(|| {
             "--lifecycle has no rules: if fetching them failed for another reason than that there are none, new rules would replace unknown ones".to_owned()
         });
         let by_class = self.rules.iter().filter(|rule| rule.deletes_by_class).map(|rule| {
@@ -292,11 +328,16 @@ fn is_matched(start: &Option<String>, container: &str) -> bool {
 }
 
 /// The list of rules, wherever the provider's commands put it.
-fn rules_of(provider: Provider, configuration: &Value) -> Option<&Vec<Value>> {
+fn rules_of(provider: Provider, configuration: &Value) -> Option<&[Value]> {
     let places: &[&str] = match provider {
         Provider::Amazon => &["/Rules"],
         Provider::Azure => &["/rules", "/policy/rules", "/properties/policy/rules"],
         Provider::Google => &["/rule", "/lifecycle/rule", "/lifecycle_config/rule"],
     };
-    places.iter().find_map(|place| configuration.pointer(place)?.as_array())
+    let rules = places.iter().find_map(|place| configuration.pointer(place)?.as_array());
+
+    // Google's description of a bucket without rules has no list.
+    let is_description =
+        provider == Provider::Google && google::has_autoclass(configuration).is_some();
+    rules.map(Vec::as_slice).or(is_description.then_some(&[]))
 }

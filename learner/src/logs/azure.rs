@@ -2,6 +2,7 @@
 //! data reference"): a JSON object for each request, of the categories `StorageRead`, `StorageWrite`
 //! and `StorageDelete`. A container counts as a bucket.
 //!
+//! - A log must be of one storage account, which has one lifecycle policy and one namespace of containers.
 //! - A read records the bytes sent and a write the bytes received, but no record has the size of a blob. Other
 //!   sizes come from an inventory, from the blocks of an upload or from reads.
 
@@ -65,9 +66,13 @@ impl ResourceRecord {
         self.status.0.is_some_and(|status| (200..300).contains(&status))
     }
 
+    /// `account/container/blob`.
+    fn path(&self) -> Option<&str> {
+        Some(self.properties.key.as_deref()?.trim_matches('"').trim_start_matches('/'))
+    }
+
     fn container_and_blob(&self) -> Option<(&str, &str)> {
-        let path = self.properties.key.as_deref()?.trim_matches('"').trim_start_matches('/');
-        let mut parts = path.splitn(3, '/').skip(1);
+        let mut parts = self.path()?.splitn(3, '/').skip(1);
 
         Some((parts.next().unwrap_or_default(), parts.next().unwrap_or_default()))
     }
@@ -116,6 +121,13 @@ impl LogRecord for ResourceRecord {
             log.count_sent(bytes, Some(client.ip()));
         }
         let (bucket, key) = self.container_and_blob().ok_or("it has no objectKey")?;
+
+        // The source of a copy may be in another account.
+        let account = self.path().and_then(|path| path.split('/').next());
+        if let Some(account) = account.filter(|_| name != "CopyBlobSource") {
+            log.check_account(account);
+        }
+
         let at_s = self.time.as_deref().and_then(times::of_iso_8601);
         let found = ParsedAccess {
             at_s: at_s.ok_or("its time is invalid")?,

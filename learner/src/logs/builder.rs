@@ -160,6 +160,13 @@ impl LogBuilder {
         Ok(Some(Place { bucket, object, line }))
     }
 
+    /// Makes `check_room` fail if an earlier access was to another Azure storage account.
+    pub fn check_account(&mut self, account: &str) {
+        if let Err(error) = self.stats.inventory.check_account(account) {
+            self.storage_error.get_or_insert(error);
+        }
+    }
+
     /// None: there are too many buckets, or an earlier item could not be stored, so nothing more is kept. `check_room`
     /// reports that later, as a parser may be in the middle of a document.
     fn bucket_number(&mut self, bucket: &str) -> Option<u32> {

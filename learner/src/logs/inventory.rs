@@ -140,6 +140,10 @@ fn read_manifest(manifest: &Manifest, log: &mut dyn Listings) -> Result<(), Erro
     let context = manifest.context()?;
     let tables = manifest.tables()?;
     log.stats().set_provider(manifest.provider);
+    if let Some(account) = manifest.account() {
+        log.stats().check_account(account)?;
+    }
+
     if tables.is_empty() {
         // The manifest of an empty bucket names no file, but is still an inventory.
         log.begin_table(context.listed_s);

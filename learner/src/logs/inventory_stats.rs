@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use vaultaire_proto::prices::calendar::DAY_S;
 
+use crate::error::Error;
 use crate::logs::Names;
 use crate::logs::locks::LockedBytes;
 use crate::logs::reasons::SkipReasons;
@@ -47,6 +48,9 @@ pub struct InventoryStats {
     /// Whether a folder has inventories that were not read, because it also has newer ones.
     #[serde(skip)]
     pub has_older_manifests: bool,
+    /// The first Azure storage account that the log or an inventory names.
+    #[serde(skip)]
+    pub account: Option<String>,
     /// When the table that is being read was listed.
     #[serde(skip)]
     pub table_listed_s: Option<u64>,
@@ -64,6 +68,16 @@ pub struct InventoryStats {
 }
 
 impl InventoryStats {
+    /// Fails if an earlier input is of another Azure storage account. Containers of the same name would count as one.
+    pub fn check_account(&mut self, account: &str) -> Result<(), Error> {
+        let first = self.account.get_or_insert_with(|| account.to_owned());
+        if first.eq_ignore_ascii_case(account) {
+            return Ok(());
+        }
+
+        Err(Error::TwoAccounts { first: first.clone(), second: account.to_owned() })
+    }
+
     /// Of several inventories, the first one that identifies a provider counts.
     pub(super) fn set_provider(&mut self, provider: Provider) {
         self.provider.get_or_insert_with(|| provider.name().to_owned());

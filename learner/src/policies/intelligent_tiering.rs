@@ -1,8 +1,9 @@
 //! The policy that puts every sufficiently large object into the provider's automatic tier, such as S3
 //! Intelligent-Tiering. Existing objects in other tiers get there by a lifecycle rule.
 
+use crate::lifecycle::has_transition;
 use crate::policies::policy::{ObjectView, Policy};
-use crate::pricing::{Mover, is_colder};
+use crate::pricing::Mover;
 
 pub const NAME: &str = "intelligent-tiering";
 
@@ -25,7 +26,7 @@ impl Policy for IntelligentTiering {
         // An object without a known minimum storage duration has been there since before charging began. Moving
         // one that another policy has put elsewhere would cost a full read.
         let is_old = view.bound_until_s == 0;
-        let is_below = is_old && is_colder(&book.tiers[view.tier], &book.tiers[wanted]);
+        let is_below = is_old && has_transition(&book.tiers[view.tier], &book.tiers[wanted]);
         if view.tier == book.hot || is_below { wanted } else { view.tier }
     }
 

@@ -81,11 +81,9 @@ fn intelligent_tiering_pays_back_late_for_what_is_in_infrequent_access() {
 
 #[test]
 fn a_class_that_the_book_lacks_is_told() {
-    let report = films("ONEZONE_IA", &["stay"]);
-    let warnings = advice(&log_of_films("ONEZONE_IA")).warnings().join("\n");
-    let told = "10 objects are in ONEZONE_IA, which aws-us-east-1 does not have; they are priced as in STANDARD_IA";
+    let warnings = advice(&log_of_films("EXPRESS_ONEZONE")).warnings().join("\n");
+    let told = "10 objects are in EXPRESS_ONEZONE, which aws-us-east-1 does not have; they are priced as in STANDARD";
     assert!(warnings.contains(told), "{warnings}");
-    assert_eq!(report.today, films("STANDARD_IA", &["stay"]).today);
     let reduced = films("REDUCED_REDUNDANCY", &["stay"]);
     assert_eq!(reduced.today.total_nanousd, reduced.all_hot.total_nanousd);
     assert!(

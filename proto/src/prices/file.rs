@@ -216,6 +216,7 @@ fn tier(file: &TierFile) -> Result<Tier, BookError> {
         restore: speeds.first().map(|speed| speed.restore),
         speeds,
         takes_packs: false,
+        is_excluded: false,
         takes_uploads: false,
     })
 }

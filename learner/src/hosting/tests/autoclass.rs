@@ -23,3 +23,34 @@ fn autoclass_is_not_recommended_for_a_bucket_with_cold_objects() {
     assert!(objection(archiving).unwrap().contains("hottest class"));
     assert_eq!(objection(""), None);
 }
+
+#[test]
+fn a_bucket_with_autoclass_gets_no_transitions() {
+    let simulate = |rules: &str| {
+        let book = books::named("gcs-us-central1").unwrap();
+        Simulation::with_rules(book, idle_objects_in("NEARLINE"), rules)
+    };
+
+    let enabled =
+        r#"{"name": "b", "autoclass": {"enabled": true, "terminalStorageClass": "NEARLINE"}}"#;
+    for rules in [enabled.to_owned(), format!(r#"{{"b": {enabled}}}"#)] {
+        let simulation = simulate(&rules);
+        assert_eq!(simulation.advice.rules_json(), None);
+
+        let options = simulation.compare(&Assumptions::default()).options;
+        let staying =
+            options.iter().filter(|option| matches!(option.kind, option::Kind::Feature(_)));
+        assert!(staying.into_iter().all(|option| option.saving_nanousd == 0), "{options:?}");
+    }
+
+    for rules in [r#"{"name": "b"}"#, r#"{"name": "b", "autoclass": {"enabled": false}}"#] {
+        let advice = simulate(rules).advice;
+        assert!(advice.rules_json().unwrap().contains("SetStorageClass"));
+        assert_eq!((advice.warnings(), advice.uncertainties), (Vec::new(), Vec::new()));
+    }
+
+    // The command of earlier releases did not ask for Autoclass.
+    let advice = simulate("null").advice;
+    assert_eq!(advice.uncertainties, ["a bucket may already have Autoclass"]);
+    assert!(advice.warnings().join(" ").contains("json(name,lifecycle_config,autoclass)"));
+}

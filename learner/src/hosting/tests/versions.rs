@@ -180,7 +180,7 @@ fn an_expiration_that_is_not_named_is_inferred_from_the_inventory() {
     assert_real_storage(&versions, &inputs, &[]);
 
     let warnings = simulate(&versions, &inputs, &[]).advice.warnings().concat();
-    assert!(warnings.contains("taken to be deleted after 36 days"), "{warnings}");
+    assert!(warnings.contains("taken to be deleted after 35 days"), "{warnings}");
 
     let named = simulate(&versions, &inputs, &[expiring_after(35)]).advice.warnings();
     assert_eq!(named, [""; 0]);

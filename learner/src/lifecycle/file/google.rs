@@ -77,6 +77,12 @@ impl Condition {
     }
 }
 
+/// None: the value is no description of a bucket. A description omits `autoclass` if that was never enabled.
+pub fn has_autoclass(description: &Value) -> Option<bool> {
+    let is_enabled = description["autoclass"]["enabled"].as_bool();
+    is_enabled.or(description["name"].is_string().then_some(false))
+}
+
 pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     let GoogleRule { action, condition } = GoogleRule::deserialize(value)?;
     let days = condition.days_since_noncurrent_time.max(condition.age).unwrap_or(0);

@@ -57,6 +57,13 @@ impl Manifest {
             .map_err(|source| origin.json_failed(KIND, source))
     }
 
+    /// The Azure storage account, from an endpoint such as `https://account.blob.core.windows.net`.
+    pub fn account(&self) -> Option<&str> {
+        let (_, host) =
+            self.source.split_once("://").filter(|_| self.provider == Provider::Azure)?;
+        host.split('.').next()
+    }
+
     pub fn is_parquet(&self) -> bool {
         self.format.eq_ignore_ascii_case("parquet")
     }

@@ -33,6 +33,7 @@ use vaultaire_learner::logs::read_options::ReadLimits;
 use vaultaire_learner::logs::{Log, inventory};
 use vaultaire_learner::model::network::Ensemble;
 use vaultaire_learner::model::weights;
+use vaultaire_learner::one_zone;
 use vaultaire_learner::options::{Invocation, Options};
 use vaultaire_learner::pricing::Mover;
 use vaultaire_learner::progress::Progress;
@@ -185,7 +186,7 @@ fn print_findings(findings: Findings<'_>, advice_text: &str) -> Result<(), Error
 fn book(args: &Args, input: Option<&LogInput>) -> Result<Book, Error> {
     let book = match (&args.prices, input.and_then(LogInput::cluster_book)) {
         (None, Some(own)) => own,
-        (named, _) => price_book::book(named.as_deref().unwrap_or("builtin"))?,
+        (named, _) => one_zone::added_to(price_book::book(named.as_deref().unwrap_or("builtin"))?),
     };
     print_warnings(price_book::warning(&book));
     let allowances = free_allowances(&book, args.egress_to.is_some());
@@ -320,6 +321,7 @@ fn to_cli_error(error: LearnerError) -> Error {
         | LearnerError::UnsuitableOption { .. }
         | LearnerError::ChargeFrom { .. }
         | LearnerError::NoRules { .. }
+        | LearnerError::TwoAccounts { .. }
         | LearnerError::RulesOfOne { .. } => Error::Usage(error.to_string()),
         other => Error::simulation(other),
     }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::live::terms::COPIES_COUNTED;
 use vaultaire_learner::objects::hazards::likely_spans;
+use vaultaire_learner::one_zone;
 use vaultaire_learner::planner::record::Record;
 use vaultaire_learner::simulator::decision_files;
 use vaultaire_proto::money::NanoUsd;
@@ -150,7 +151,7 @@ fn cost_to_json(cost: &admin::TierCost) -> Value {
 }
 
 fn explain_records(records: &Path, args: &Args, output: Output) -> Result<(), Error> {
-    let book = price_book::book(&args.prices)?;
+    let book = one_zone::added_to(price_book::book(&args.prices)?);
     let mut found = ExplainedRecords::default();
     let made_again = decision_files::check_records(records, &book, |record| {
         found.same += 1;

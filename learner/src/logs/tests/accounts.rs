@@ -1,0 +1,48 @@
+//! Tests that the inputs of two Azure storage accounts are not merged.
+
+use serde_json::json;
+use vaultaire_proto::prices::books;
+
+use crate::advice::census::Census;
+use crate::error::Error;
+use crate::lifecycle::file::LifecycleFile;
+use crate::logs::inventory;
+use crate::tests::try_read;
+
+fn read_of(account: &str) -> String {
+    let properties = json!({ "objectKey": format!("/{account}/media/a"), "responseBodySize": 9 });
+    let record = json!({ "time": "2026-01-01T00:00:00Z", "category": "StorageRead", "operationName": "GetBlob", "statusCode": 200, "properties": properties });
+    format!("{record}\n")
+}
+
+#[test]
+fn a_log_of_two_accounts_is_refused() {
+    assert!(try_read(&(read_of("one") + &read_of("one"))).is_ok());
+
+    let error = try_read(&(read_of("one") + &read_of("two"))).unwrap_err().to_string();
+    assert!(
+        error.contains(r#""one" and "two""#) && error.contains("one account at a time"),
+        "{error}"
+    );
+}
+
+#[test]
+fn inventories_of_two_accounts_are_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let add = |account: &str| {
+        let endpoint = format!("https://{account}.blob.core.windows.net");
+        let manifest =
+            json!({ "endpoint": endpoint, "ruleDefinition": { "format": "csv" }, "files": [] });
+        std::fs::write(
+            folder.path().join(format!("{account}-manifest.json")),
+            manifest.to_string(),
+        )
+        .unwrap();
+
+        let (book, rules) = (books::builtin(), LifecycleFile::default());
+        inventory::read(folder.path(), None, &mut Census::new(&book, &rules, 0))
+    };
+
+    add("one").unwrap();
+    assert!(matches!(add("two"), Err(Error::TwoAccounts { .. })));
+}
