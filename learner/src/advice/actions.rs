@@ -14,7 +14,7 @@ use crate::options::{Invocation, Options};
 use crate::provider::Provider;
 use crate::text::{days, money, size};
 
-/// The range of a saving from a shorter log carries a caveat.
+/// The saving of rules from a shorter log is only an upper bound.
 const SHORT_LOG_DAYS: u64 = 90;
 
 /// Commands are spelt out for this many buckets.
@@ -141,7 +141,8 @@ impl Writer<'_> {
             months => format!("; the moves have paid for themselves within {months} months."),
         };
         let logged_days = advice.logged.as_ref().map(Logged::days);
-        if let Some(logged_days) = logged_days.filter(|logged_days| *logged_days < SHORT_LOG_DAYS) {
+        let short_days = logged_days.filter(|logged_days| *logged_days < SHORT_LOG_DAYS);
+        if let Some(logged_days) = short_days {
             details += &format!(
                 " A log of {} cannot show reads or deletions that come less often, such as monthly \
                  ones. With those, the saving may be far below this range, or none.",
@@ -161,7 +162,7 @@ impl Writer<'_> {
         }
         Some(Action {
             commands: self.set_rules(None),
-            is_at_most: !advice.uncertainties.is_empty(),
+            is_at_most: short_days.is_some() || !advice.uncertainties.is_empty(),
             ..Action::new(ActionKind::Rules, title, month.saving_nanousd, details)
         })
     }

@@ -116,7 +116,7 @@ impl Advice {
                 "the log has no read at all, as if reads were not logged",
             ),
             (log.empty_reads * 2 > log.reads, "most reads in the log have no size"),
-            (log.may_lack_reads(), "many requests in the log are of unknown kinds"),
+            (log.has_many_unknown(), "many requests in the log are of unknown kinds"),
             (
                 !log.inventory.late_buckets.is_empty(),
                 "a bucket may be logged for only a part of the period",

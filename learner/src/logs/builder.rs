@@ -82,6 +82,8 @@ pub struct LogBuilder {
     last_line: u32,
     last_s: u64,
     pub stats: ReadStats,
+    /// Whether the owner of a bucket chooses if its log has reads.
+    pub has_optional_reads: bool,
     first_garbage_reason: &'static str,
 }
 
@@ -108,6 +110,7 @@ impl LogBuilder {
             last_line: 0,
             last_s: 0,
             stats: ReadStats::default(),
+            has_optional_reads: false,
             first_garbage_reason: "",
         }
     }
@@ -367,6 +370,8 @@ impl LogBuilder {
         }
         first_access_s.retain(|bucket, _| self.listed_buckets.contains(bucket));
         stats.inventory.find_late_buckets(&names, &first_access_s, (first_s, last_s));
+        stats.is_write_only =
+            self.has_optional_reads && stats.reads == 0 && !requests.has_metadata_reads();
         stats.guessed_deletions = versions.guessed_deletions;
         stored.added += versions.added_versions;
         let versions = versions.finish(&classes, &mut stats.inventory)?;

@@ -88,6 +88,8 @@ impl Format {
         log: &mut LogBuilder,
         report: &mut dyn FnMut(),
     ) -> Result<(), Error> {
+        log.has_optional_reads |= matches!(self, Self::CloudTrail | Self::Azure);
+
         match self {
             Self::Table(header) => csv::read_into(file, header, log, report),
             Self::ServerLog => s3::read_into(file, log, report),

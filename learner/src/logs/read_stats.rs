@@ -27,6 +27,9 @@ pub struct ReadStats {
     /// All reads, and the reads of non-empty objects that sent no bytes.
     pub reads: u64,
     pub empty_reads: u64,
+    /// Whether the provider logs reads only on request, and the log has no read, listing or HEAD request.
+    #[serde(skip)]
+    pub is_write_only: bool,
     /// Lines with an earlier time than the line before, in formats where that should not happen.
     pub backwards: u64,
     /// Whether all times are on the first day of 1970, as happens if they are a spreadsheet's day numbers.
@@ -82,8 +85,12 @@ impl ReadStats {
         }
     }
 
-    /// Whether so many requests are of unknown kinds that the reads among them could decide a recommendation.
+    /// Whether reads that the log does not show could decide a recommendation.
     pub fn may_lack_reads(&self) -> bool {
+        self.is_write_only || self.has_many_unknown()
+    }
+
+    pub fn has_many_unknown(&self) -> bool {
         self.unknown * UNKNOWN_PART > self.lines
     }
 
@@ -164,7 +171,12 @@ impl ReadStats {
                 self.guessed
             ));
         }
-        if self.may_lack_reads() {
+        if self.is_write_only {
+            warnings.push(
+                "the log has only writes and deletions, so no rule with retrieval fees is recommended: enable the logging of reads".to_owned(),
+            );
+        }
+        if self.has_many_unknown() {
             warnings.push(
                 "the requests of unknown kinds may be reads, so no rule with retrieval fees is recommended".to_owned(),
             );

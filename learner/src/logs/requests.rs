@@ -90,6 +90,12 @@ pub struct OtherRequests {
     pub sent_inside_bytes: u128,
 }
 
+impl OtherRequests {
+    pub fn has_metadata_reads(&self) -> bool {
+        self.counts.keys().any(|(_, kind)| matches!(kind, RequestKind::List | RequestKind::Look))
+    }
+}
+
 /// Sorts requests by key and time, as the files of a log come in any order and some of them twice.
 #[derive(Debug)]
 pub struct RequestSorter(Sorter<Request>);

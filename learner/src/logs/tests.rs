@@ -1,7 +1,7 @@
 //! Tests of logs with many files, with and without an inventory.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-mod accounts;
+mod azure;
 mod bounds;
 mod folders;
 mod formats;

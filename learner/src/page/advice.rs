@@ -5,7 +5,7 @@ use maud::{Html, html};
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
 use crate::advice::Advice;
-use crate::advice::actions::Action;
+use crate::advice::actions::{Action, ActionKind};
 use crate::hosting::Hosting;
 use crate::invoice::Comparison;
 use crate::page::hosting;
@@ -37,13 +37,17 @@ pub fn html(advice: &Advice, hosting: Option<&Hosting>) -> Html {
 fn header(advice: &Advice, hosting: Option<&Hosting>) -> Html {
     let buckets = &advice.change.buckets;
     let saving = advice.saving_month_nanousd();
+    let rules = advice.actions.iter().find(|action| action.what == ActionKind::Rules);
+    let uncertain = rules.filter(|rules| rules.is_at_most).map_or(0, |rules| rules.month_nanousd);
+
     html! {
         header {
             @if let Some(hosting) = hosting {
                 (hosting::headline(hosting))
-            } @else if saving > 0 {
+            } @else if saving + uncertain > 0 {
                 h1.headline {
-                    b { (rounded(saving)) } " estimated monthly savings over the next 12 months, at the current provider"
+                    @if uncertain > 0 { "Up to " }
+                    b { (rounded(saving + uncertain)) } " estimated monthly savings over the next 12 months, at the current provider"
                     @if advice.logged.is_none() { ", assuming no reads" }
                 }
             } @else {

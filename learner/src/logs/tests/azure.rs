@@ -1,4 +1,4 @@
-//! Tests that the inputs of two Azure storage accounts are not merged.
+//! Tests of Azure logs that would mislead: those of two storage accounts, and those without the category of reads.
 
 use serde_json::json;
 use vaultaire_proto::prices::books;
@@ -24,6 +24,18 @@ fn a_log_of_two_accounts_is_refused() {
         error.contains(r#""one" and "two""#) && error.contains("one account at a time"),
         "{error}"
     );
+}
+
+#[test]
+fn a_log_without_any_request_of_the_read_category_may_lack_reads() {
+    let of_kind = |operation: &str| {
+        read_of("one").replace("GetBlob", operation).replace("responseBody", "requestBody")
+    };
+    let may_lack_reads = |text: String| try_read(&text).unwrap().stats.may_lack_reads();
+
+    assert!(may_lack_reads(of_kind("PutBlob")));
+    assert!(!may_lack_reads(of_kind("PutBlob") + &of_kind("ListBlobs")));
+    assert!(!may_lack_reads(of_kind("PutBlob") + &read_of("one")));
 }
 
 #[test]
