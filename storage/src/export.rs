@@ -91,7 +91,8 @@ mod tests {
 
     fn object(key: &str, size_bytes: u64) -> PlainObject {
         let modified = vaultaire_proto::TimeMs(1_700_000_000_123);
-        PlainObject { key: key.to_owned(), size_bytes, modified, headers: Vec::new() }
+        let etag = "e1".to_owned();
+        PlainObject { key: key.to_owned(), size_bytes, modified, etag, headers: Vec::new() }
     }
 
     fn body(text: &'static str) -> ByteStream {
@@ -106,8 +107,12 @@ mod tests {
         assert_eq!(out.find(&apple.key).await.unwrap(), None);
         out.put(&apple, body("apple")).await.unwrap();
         let found = out.find(&apple.key).await.unwrap().unwrap();
-        assert!(found.is_current(5, apple.modified) && !found.is_current(6, apple.modified));
-        assert!(!found.is_current(5, apple.modified.plus_ms(1)));
+        assert!(found.is_current(5, "e1", apple.modified));
+        assert!(!found.is_current(6, "e1", apple.modified));
+        assert!(!found.is_current(5, "e1", apple.modified.plus_ms(1)));
+        assert!(!found.is_current(5, "e1", vaultaire_proto::TimeMs(apple.modified.0 - 1)));
+        assert!(!found.is_current(5, "e2", apple.modified));
+        assert!(!found.is_current(5, "", apple.modified));
         let path = folder.path().join("fruit/an apple.txt");
         assert_eq!(std::fs::read(path).unwrap(), b"apple");
         for cut in ["appl", "apples"] {

@@ -8,16 +8,22 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use futures::StreamExt;
+use rustix::fs::XattrFlags;
 use tempfile::NamedTempFile;
 use tokio::io::AsyncWriteExt;
 use vaultaire_proto::TimeMs;
 
 use crate::backend::ByteStream;
-use crate::backends::cloud::exported::{ExistingObject, PlainObject};
+use crate::backends::cloud::exported::{ExistingObject, PlainObject, VersionMark};
 use crate::error::Error;
 
 /// The longest name of a file.
 const NAME_BYTES_MAX: usize = 255;
+
+/// The extended attribute with the ETag of the exported version. The file's modification time is that of the version,
+/// so a later change of the file also changes its [`VersionMark`].
+const ETAG_ATTRIBUTE: &str = "user.vaultaire.etag";
+const ETAG_BYTES_MAX: usize = 128;
 
 #[derive(Debug)]
 pub struct Folder {
@@ -39,7 +45,8 @@ impl Folder {
     }
 
     pub async fn find(&self, key: &str) -> Result<Option<ExistingObject>, Error> {
-        let file = match tokio::fs::metadata(self.file(key)?).await {
+        let path = self.file(key)?;
+        let file = match tokio::fs::metadata(&path).await {
             Ok(file) if file.is_file() => file,
             Ok(_) => return Ok(None),
             Err(error) if is_missing(&error) => return Ok(None),
@@ -48,7 +55,9 @@ impl Folder {
         let modified = file.modified().map_err(|error| self.failed(key, &error))?;
         let since = modified.duration_since(UNIX_EPOCH).unwrap_or_default();
         let modified = TimeMs(u64::try_from(since.as_millis()).unwrap_or(u64::MAX));
-        Ok(Some(ExistingObject { size_bytes: file.len(), modified }))
+
+        let version = read_etag(&path).and_then(|etag| VersionMark::of(&etag, modified));
+        Ok(Some(ExistingObject { size_bytes: file.len(), version }))
     }
 
     pub async fn put(&self, object: &PlainObject, mut body: ByteStream) -> Result<(), Error> {
@@ -65,6 +74,11 @@ impl Folder {
         }
         file.flush().await.map_err(failed)?;
         file.sync_all().await.map_err(failed)?;
+
+        // Not every file system has extended attributes. Without one, the next export writes the file again.
+        let etag = object.etag.as_bytes();
+        let _ = rustix::fs::fsetxattr(&file, ETAG_ATTRIBUTE, etag, XattrFlags::empty());
+
         let modified = UNIX_EPOCH + Duration::from_millis(object.modified.0);
         file.into_std().await.set_modified(modified).map_err(failed)?;
         unnamed.persist(&path).map_err(|error| failed(error.error)).map(drop)
@@ -99,6 +113,14 @@ impl Folder {
 /// Creates a temporary file with the same permissions as the user's other new files.
 fn new_file(folder: &Path) -> io::Result<NamedTempFile> {
     tempfile::Builder::new().permissions(Permissions::from_mode(0o666)).tempfile_in(folder)
+}
+
+/// `None`: the version is unknown, for whatever reason, and so the file is written again.
+fn read_etag(path: &Path) -> Option<String> {
+    let mut etag = [0; ETAG_BYTES_MAX];
+    let length = rustix::fs::getxattr(path, ETAG_ATTRIBUTE, &mut etag[..]).ok()?;
+
+    String::from_utf8(etag.get(..length)?.to_vec()).ok()
 }
 
 fn is_missing(error: &io::Error) -> bool {

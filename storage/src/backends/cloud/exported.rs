@@ -5,8 +5,8 @@ use bytes::Bytes;
 use futures::StreamExt;
 use object_store::path::Path;
 use object_store::{
-    Attribute, AttributeValue, Attributes, ObjectStore, ObjectStoreExt, PutMultipartOptions,
-    PutOptions, PutPayload, WriteMultipart,
+    Attribute, AttributeValue, Attributes, GetOptions, ObjectStore, ObjectStoreExt,
+    PutMultipartOptions, PutOptions, PutPayload, WriteMultipart,
 };
 use vaultaire_proto::{BackendId, TimeMs, transfer};
 
@@ -21,6 +21,14 @@ use crate::outbound::observe::{Failure, watch};
 
 /// How many parts of one object are sent at once.
 const PARTS_IN_FLIGHT_MAX: usize = 2;
+
+const METADATA_PREFIX: &str = "x-amz-meta-";
+
+/// The user metadata that holds the [`VersionMark`] of an exported object.
+const MARK: &str = "vaultaire-exported";
+
+/// The limit of S3 for the names and values of an object's user metadata. Other providers allow more.
+const METADATA_BYTES_MAX: usize = 2048;
 
 #[derive(Debug)]
 pub struct ExportBucket {
@@ -65,11 +73,13 @@ impl ExportBucket {
 
     pub async fn find(&self, key: &str) -> Result<Option<ExistingObject>, Error> {
         let path = self.path(key)?;
-        let found = self.found(watch(self.clients.store.head(&path)).await, "look at")?;
-        Ok(found.map(|object| {
-            let modified = u64::try_from(object.last_modified.timestamp_millis());
-            let modified = TimeMs(modified.unwrap_or_default());
-            ExistingObject { size_bytes: object.size, modified }
+        let options = GetOptions { head: true, ..GetOptions::default() };
+        let found = watch(self.clients.store.get_opts(&path, options)).await;
+
+        Ok(self.found(found, "look at")?.map(|object| {
+            let mark = object.attributes.get(&self.mark_attribute());
+            let version = mark.map(|mark| VersionMark(mark.as_ref().to_owned()));
+            ExistingObject { size_bytes: object.meta.size, version }
         }))
     }
 
@@ -145,7 +155,7 @@ impl ExportBucket {
                 "content-language" => Attribute::ContentLanguage,
                 "content-type" => Attribute::ContentType,
                 crate::extraction::HEADER => continue,
-                other => match other.strip_prefix("x-amz-meta-") {
+                other => match other.strip_prefix(METADATA_PREFIX) {
                     Some(own) => Attribute::Metadata(attributes::name_at(self.kind, own)),
                     None => continue,
                 },
@@ -155,7 +165,18 @@ impl ExportBucket {
         if let Some(class) = &self.storage_class {
             kept.insert(Attribute::StorageClass, AttributeValue::from(class.clone()));
         }
+
+        // An object that was itself exported has the mark of another version.
+        kept.remove(&self.mark_attribute());
+        let mark = VersionMark::of(&object.etag, object.modified);
+        if let Some(VersionMark(mark)) = mark.filter(|mark| has_room_for(object, mark)) {
+            kept.insert(self.mark_attribute(), AttributeValue::from(mark));
+        }
         kept
+    }
+
+    fn mark_attribute(&self) -> Attribute {
+        Attribute::Metadata(attributes::name_at(self.kind, MARK))
     }
 
     fn found<T>(
@@ -177,6 +198,14 @@ impl ExportBucket {
     }
 }
 
+/// The object's own metadata takes precedence. Some stores count the prefix of each name towards the limit.
+fn has_room_for(object: &PlainObject, VersionMark(mark): &VersionMark) -> bool {
+    let own = object.headers.iter().filter(|(name, _)| name.starts_with(METADATA_PREFIX));
+    let own_bytes: usize = own.map(|(name, value)| name.len() + value.len()).sum();
+
+    own_bytes + METADATA_PREFIX.len() + MARK.len() + mark.len() <= METADATA_BYTES_MAX
+}
+
 /// Azure has its own error code for a missing blob.
 fn is_missing_blob(failure: &Failure) -> bool {
     failure.seen.code.as_deref() == Some("BlobNotFound")
@@ -188,22 +217,36 @@ pub struct PlainObject {
     pub key: String,
     pub size_bytes: u64,
     pub modified: TimeMs,
+    /// Without quotes.
+    pub etag: String,
     /// Such as `content-type` and `x-amz-meta-owner`, in lower case.
     pub headers: Vec<(String, String)>,
 }
 
+/// Identifies the version that was exported: the ETag stands for its data, and the time for its metadata. The order of
+/// two times proves nothing, because deleting a version makes an older one current.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VersionMark(String);
+
+impl VersionMark {
+    /// `None` without an ETag, which nodes of earlier releases do not list.
+    pub fn of(etag: &str, modified: TimeMs) -> Option<Self> {
+        (!etag.is_empty()).then(|| Self(format!("{etag}/{}", modified.0)))
+    }
+}
+
 /// The object that the destination already has under a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExistingObject {
     pub size_bytes: u64,
-    /// When it was written. In a folder, this is the modification time of the exported object.
-    pub modified: TimeMs,
+    /// `None`: it is unknown which version this is.
+    pub version: Option<VersionMark>,
 }
 
 impl ExistingObject {
-    /// Whether this is the given object, and not an earlier one with the same key. Buckets report dates in
-    /// whole seconds, so an object may seem older than it is, and is then exported again.
-    pub fn is_current(&self, size_bytes: u64, modified: TimeMs) -> bool {
-        self.size_bytes == size_bytes && self.modified >= modified
+    /// Whether this is known to be the given version.
+    pub fn is_current(&self, size_bytes: u64, etag: &str, modified: TimeMs) -> bool {
+        let is_marked = self.version.is_some() && self.version == VersionMark::of(etag, modified);
+        is_marked && self.size_bytes == size_bytes
     }
 }

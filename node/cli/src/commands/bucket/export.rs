@@ -35,7 +35,8 @@ const SHOWN_MAX: usize = 20;
 ///
 /// Content types and user metadata are copied if the destination supports them. Noncurrent
 /// versions, tags and ACLs are not. Nothing is deleted on either side. Run the command again to
-/// resume or to copy changes: it skips objects whose copy has the same size and is not older.
+/// resume or to copy changes: it skips the versions that it has already written, and replaces
+/// anything else under their keys.
 #[derive(Debug, clap::Args)]
 #[command(group(clap::ArgGroup::new("destination").required(true).args(["folder", "to"])))]
 pub struct Args {
@@ -184,7 +185,7 @@ impl Export {
     async fn try_write(&self, object: &ObjectSummary) -> Result<(), Error> {
         let modified = TimeMs(object.modified_at_ms);
         let existing = self.destination.find(&object.key).await?;
-        if existing.is_some_and(|existing| existing.is_current(object.size_bytes, modified)) {
+        if existing.is_some_and(|copy| copy.is_current(object.size_bytes, &object.etag, modified)) {
             return Ok(());
         }
         let (bucket, key) = (self.bucket.clone(), object.key.clone());
@@ -204,10 +205,13 @@ impl Export {
         let first = answers.message().await.map_err(refused)?.unwrap_or_default();
         // It may have been overwritten since it was listed.
         let found = first.object.unwrap_or_default();
+        let etag = first.headers.iter().find(|header| header.name == "etag");
+        let etag = etag.map(|header| header.value.trim_matches('"').to_owned());
         let plain = PlainObject {
             key: object.key.clone(),
             size_bytes: found.size_bytes,
             modified: TimeMs(found.modified_at_ms),
+            etag: etag.unwrap_or_default(),
             headers: first.headers.into_iter().map(|one| (one.name, one.value)).collect(),
         };
         self.destination.put(&plain, chunks(answers)).await?;
