@@ -9,12 +9,13 @@ use serde_json::Value;
 use vaultaire_tests::client::{Endpoint, connect};
 use vaultaire_tests::cluster::{BUCKET, Cluster, Role};
 use vaultaire_tests::process::{Background, Process};
-use vaultaire_tests::server::FREE_PORTS;
+use vaultaire_tests::server::{FREE_PORTS, Options, Server};
 
 use crate::console::{refused, vaultaire};
 use crate::disk::wait_until;
 use crate::objects::{get, put, read, write};
 use crate::surfaces::try_get;
+use crate::tiers::{add_backend, cloud_section};
 
 /// The leader of the control group, according to another node.
 fn leader(cluster: &Cluster, asked: usize) -> usize {
@@ -304,4 +305,40 @@ fn a_leader_with_unanswered_commands_stops_without_a_quorum() {
     });
 
     cluster.stop(last);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_only_node_that_reaches_a_cloud_is_removed_only_if_it_is_lost() {
+    let store = Server::start(Options::default());
+    let mut cluster = Cluster::start(3);
+    let section = cloud_section(&cluster, &store);
+    add_backend(&mut cluster, &[3], |_| section.clone());
+
+    let dry_run = ["cluster", "remove", "3", "--dry-run"];
+    cluster.run_cli(1, &["backend", "drain", "hot@3", "--wait"]);
+    cluster.run_cli(1, &dry_run);
+
+    put(&cluster, 1, "film", b"in the cloud").await;
+    let film = format!("s3://{BUCKET}/film");
+    cluster.run_cli(3, &["tier", "move", &film, "--to", "cloud", "--wait"]);
+
+    let removal = ["cluster", "remove", "3"];
+    let as_lost = ["cluster", "remove", "3", "--lost", "--dry-run"];
+    for line in [&dry_run[..], &removal[..], &as_lost[..]] {
+        refused(&cluster.try_run_cli(1, line), "[backends.cloud]");
+    }
+
+    add_backend(&mut cluster, &[2], |_| section.clone());
+    cluster.wait_until("node 2 has the cloud", |cluster| {
+        cluster.try_run_cli(1, &dry_run).status.success()
+    });
+
+    cluster.reconfigure(2, |text| text.replace(&section, ""));
+    cluster.wait_until_settled();
+    cluster.kill(3);
+    cluster.wait_until("the others have a leader", |cluster| {
+        cluster.try_run_cli(1, &as_lost).status.success()
+    });
+    refused(&cluster.try_run_cli(1, &removal), "[backends.cloud]");
+    cluster.run_cli(1, &["cluster", "remove", "3", "--lost", "--wait"]);
 }

@@ -1,11 +1,12 @@
 //! Admin calls for cluster membership. A change is committed to a node's catalog row, and `membership` applies it to
 //! the Raft groups. `fences` blocks the uploads of removed nodes, `leaders` spreads the group leaders over the voters,
-//! and `node_reports` queries nodes for their state.
+//! `node_reports` queries nodes for their state, and `clouds` checks that a removal leaves every cloud reachable.
 
 pub mod membership;
 pub mod fences;
 pub mod leaders;
 pub mod node_reports;
+mod clouds;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -176,6 +177,7 @@ async fn remove(
         false => DiskRemoval::Empty,
     };
     if !request.keep_disks {
+        clouds::ensure_reachable_without(ctx, node, disks).await?;
         abandon_disks(&ctx.decommission, node, disks, request.validate_only).await?;
     } else if request.lost {
         return Err(Error::Usage("disks cannot be both kept and lost".to_owned()));
