@@ -265,3 +265,16 @@ def test_a_restored_migration_fetches_lost_parts_again(mounted_site):
     node.cli(*move, "--wait")
     mounted_site.minio_process.kill()
     assert node.s3.get_object(**large)["Body"].read() == body
+
+
+def test_deleted_data_counts_as_retained_at_once_and_moved_data_does_not(site):
+    node = site.configure("n1", 1, BACKUPS + '[backends.cold]\nkind = "disk"\npath = "cold"\n')
+    node.start()
+    eventually(lambda: node.cli("backup", "list")["kept_ms"], bool, "retention")
+    for key in ("moved", "deleted"):
+        node.s3.put_object(Bucket=BUCKET, Key=key, Body=harness.payload(harness.MIB, key))
+
+    node.cli("tier", "move", f"s3://{BUCKET}/moved", "--to", "cold", "--wait")
+    delete(node, ["deleted"])
+
+    assert node.cli("backup", "list")["kept_bytes"] // harness.MIB == 1

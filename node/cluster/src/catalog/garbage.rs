@@ -4,7 +4,9 @@
 use std::ops::Bound;
 
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::row::{BlobRow, BlobState};
+use vaultaire_proto::id::form::BlobForm;
+use vaultaire_proto::object::Location;
+use vaultaire_proto::row::{BlobRow, BlobState, Garbage};
 use vaultaire_proto::state::{key, rows};
 use vaultaire_proto::tables::Reader;
 use vaultaire_proto::{BackendId, TimeMs};
@@ -38,16 +40,43 @@ impl BulkReader<'_> {
         backend: BackendId,
         until: TimeMs,
     ) -> Result<GarbageTotals, Error> {
+        self.totals(backend, until, |_| true).await
+    }
+
+    /// The garbage that a retention for backups keeps, from the moment of its deletion. The former copy of a moved blob
+    /// counts only if it outlasts its due time, since most are collected then. A former pack is always retained.
+    pub async fn retained_totals(
+        self,
+        backend: BackendId,
+        now: TimeMs,
+    ) -> Result<GarbageTotals, Error> {
+        let is_retained = move |garbage: &Garbage| {
+            !garbage.moved || garbage.location.key.form == BlobForm::Pack || garbage.ready_at <= now
+        };
+        self.totals(backend, TimeMs(u64::MAX), is_retained).await
+    }
+
+    async fn totals(
+        self,
+        backend: BackendId,
+        until: TimeMs,
+        counts: impl Fn(&Garbage) -> bool + Copy + Send + Sync + 'static,
+    ) -> Result<GarbageTotals, Error> {
         let mut totals = GarbageTotals::default();
         let Some(replicas) = self.proposer.replicas() else {
-            self.query_garbage(backend, until, |_, size_bytes| totals.add(size_bytes)).await?;
+            let add = |garbage: Garbage| {
+                if counts(&garbage) {
+                    totals.add(garbage.size_bytes);
+                }
+            };
+            self.query_garbage(backend, until, add).await?;
             return Ok(totals);
         };
 
         let mut next = Some(key::garbage_from(backend, TimeMs(0)));
         while let Some(from) = next {
             let end = key::garbage_from(backend, until.plus_ms(1));
-            let read = move |reader: &dyn Reader| add_page(reader, &from, &end, totals);
+            let read = move |reader: &dyn Reader| add_page(reader, &from, &end, counts, totals);
             (totals, next) = replicas.read(self.shard, self.consistency, read).await?;
         }
         Ok(totals)
@@ -57,7 +86,7 @@ impl BulkReader<'_> {
     pub async fn last_garbage_time(self, backend: BackendId) -> Result<Option<TimeMs>, Error> {
         let Some(replicas) = self.proposer.replicas() else {
             let mut last = None;
-            let keep_later = |ready_at, _| last = last.max(Some(ready_at));
+            let keep_later = |garbage: Garbage| last = last.max(Some(garbage.ready_at));
             self.query_garbage(backend, TimeMs(u64::MAX), keep_later).await?;
             return Ok(last);
         };
@@ -66,13 +95,13 @@ impl BulkReader<'_> {
         Ok(replicas.read(self.shard, self.consistency, read).await?)
     }
 
-    /// Visits the deletion time and size of each garbage blob, using queries. If there are too many for one query
+    /// Visits each garbage blob, using queries. If there are too many for one query
     /// of the garbage index, it scans the rows of all the backend's blobs instead.
     async fn query_garbage(
         self,
         backend: BackendId,
         until: TimeMs,
-        mut visit: impl FnMut(TimeMs, u64) + Send,
+        mut visit: impl FnMut(Garbage) + Send,
     ) -> Result<(), Error> {
         let Self { proposer, shard, consistency } = self;
         let catalog = proposer.catalog();
@@ -80,7 +109,7 @@ impl BulkReader<'_> {
         let indexed =
             queries::garbage(catalog, consistency, shard, backend, until, QUERIED_MAX).await?;
         if indexed.len() < QUERIED_MAX {
-            indexed.iter().for_each(|garbage| visit(garbage.ready_at, garbage.size_bytes));
+            indexed.into_iter().for_each(visit);
             return Ok(());
         }
 
@@ -92,24 +121,24 @@ impl BulkReader<'_> {
             let Some((last, _)) = page.last() else { return Ok(()) };
             after = *last;
 
-            for (_, row) in page {
-                if let BlobState::Garbage { ready_at, .. } = row.state
-                    && ready_at <= until
-                {
-                    visit(ready_at, row.size_bytes);
-                }
-            }
+            let garbage = page.iter().filter_map(|(location, row)| as_garbage(*location, row));
+            garbage.filter(|garbage| garbage.ready_at <= until).for_each(&mut visit);
         }
     }
 }
 
-/// The time and size of the garbage that an index row names. The blob's own row decides.
-fn indexed(reader: &dyn Reader, row_key: &[u8]) -> Option<(TimeMs, u64)> {
+/// The garbage that an index row names. The blob's own row decides.
+fn indexed(reader: &dyn Reader, row_key: &[u8]) -> Option<Garbage> {
     let (_, location) = key::split_garbage(row_key)?;
     let row: BlobRow = rows::get(reader, &key::blob(location))?;
-    let BlobState::Garbage { ready_at, .. } = row.state else { return None };
 
-    Some((ready_at, row.size_bytes))
+    as_garbage(location, &row)
+}
+
+fn as_garbage(location: Location, row: &BlobRow) -> Option<Garbage> {
+    let BlobState::Garbage { ready_at, moved, .. } = row.state else { return None };
+
+    Some(Garbage { ready_at, location, size_bytes: row.size_bytes, moved })
 }
 
 /// Also returns the first key of the next page.
@@ -117,13 +146,14 @@ fn add_page(
     reader: &dyn Reader,
     from: &[u8],
     end: &[u8],
+    counts: impl Fn(&Garbage) -> bool,
     mut totals: GarbageTotals,
 ) -> (GarbageTotals, Option<Vec<u8>>) {
     let mut index = reader.range(Bound::Included(from), Bound::Excluded(end));
 
     for (row_key, _) in index.by_ref().take(PAGE) {
-        if let Some((_, size_bytes)) = indexed(reader, &row_key) {
-            totals.add(size_bytes);
+        if let Some(garbage) = indexed(reader, &row_key).filter(&counts) {
+            totals.add(garbage.size_bytes);
         }
     }
     (totals, index.next().map(|(row_key, _)| row_key.to_vec()))
@@ -134,13 +164,11 @@ fn last_time(reader: &dyn Reader, backend: BackendId) -> Option<TimeMs> {
     let end = key::garbage_from(backend, TimeMs(u64::MAX));
     let mut index = reader.range_reverse(Bound::Included(&from), Bound::Excluded(&end));
 
-    index.find_map(|(row_key, _)| indexed(reader, &row_key)).map(|(ready_at, _)| ready_at)
+    index.find_map(|(row_key, _)| indexed(reader, &row_key)).map(|garbage| garbage.ready_at)
 }
 
 #[cfg(test)]
 mod tests {
-    use vaultaire_proto::id::form::BlobForm;
-    use vaultaire_proto::object::Location;
     use vaultaire_proto::stored::Stored;
     use vaultaire_proto::tables::{MemTables, Tables};
     use vaultaire_proto::{BlobKey, EpochId, GroupId, NodeId};
@@ -180,7 +208,7 @@ mod tests {
         let mut totals = GarbageTotals::default();
         let mut next = Some(key::garbage_from(BACKEND, TimeMs(0)));
         while let Some(from) = next {
-            (totals, next) = add_page(&tables, &from, &end, totals);
+            (totals, next) = add_page(&tables, &from, &end, |_| true, totals);
         }
 
         assert_eq!(totals, GarbageTotals { blobs: count - 1, size_bytes: (count - 1) * 10 });

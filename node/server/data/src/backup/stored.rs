@@ -213,18 +213,16 @@ pub async fn list(
 
     backups.sort_unstable_by_key(|backup| std::cmp::Reverse(backup.taken_at_ms));
     let status = queries::cluster_status(catalog, Consistency::Stale).await?;
-    let answer = admin::ListBackupsResponse {
+    let retained = retained_data(&ctx.proposer).await?;
+    Ok(admin::ListBackupsResponse {
         backups,
         kept_ms: status.kept_for_backups_ms,
-        kept_nano_usd: Some(0),
+        kept_blobs: retained.blobs,
+        kept_bytes: retained.size_bytes,
+        kept_nano_usd: retained.month_nano_usd,
         released_until_ms: status.released_until.map(|until| until.0),
         destinations,
-        ..admin::ListBackupsResponse::default()
-    };
-    match status.kept_for_backups_ms {
-        0 => Ok(answer),
-        _ => add_kept(ctx, answer).await,
-    }
+    })
 }
 
 /// A failed disk can still list small blobs from memory, so it must prove its identity first.
@@ -249,35 +247,46 @@ fn mark_unrestorable(destination: &mut admin::BackupDestination, failure: Option
     }
 }
 
-/// Adds the size and cost of the deleted data that is retained only for backups.
-async fn add_kept(
-    ctx: &BackupContext,
-    mut answer: admin::ListBackupsResponse,
-) -> Result<admin::ListBackupsResponse, Error> {
-    let (catalog, stale) = (ctx.proposer.catalog(), Consistency::Stale);
+/// The deleted data that is retained only for backups, with all its copies.
+#[derive(Clone, Copy, Debug)]
+pub struct RetainedData {
+    pub blobs: u64,
+    pub size_bytes: u64,
+    /// `None`: some of it is in a tier without a price.
+    pub month_nano_usd: Option<u64>,
+}
+
+pub async fn retained_data(proposer: &Proposer) -> Result<RetainedData, Error> {
+    let (catalog, stale) = (proposer.catalog(), Consistency::Stale);
+    let mut retained = RetainedData { blobs: 0, size_bytes: 0, month_nano_usd: Some(0) };
+    if queries::cluster_status(catalog, stale).await?.kept_for_backups_ms == 0 {
+        return Ok(retained);
+    }
+
     let prices = TierPrices::read(catalog, stale).await?;
     let price = |row: &BackendRow| {
         let class = prices.of(row.tier())?;
         Some((u128::try_from(class.tier().storage.0).ok()?, class.book.gigabyte.bytes()))
     };
-    let now = ctx.proposer.clock().now();
+    let now = proposer.clock().now();
     for row in queries::backends(catalog, stale).await? {
         let mut size_bytes = 0_u64;
-        for shard in ctx.proposer.shards().filter(|_| !row.state.is_gone()) {
-            let reader = BulkReader { proposer: &ctx.proposer, shard, consistency: stale };
-            let due = reader.garbage_totals(row.id, now).await?;
-            answer.kept_blobs += due.blobs;
-            size_bytes += due.size_bytes;
+        for shard in proposer.shards().filter(|_| !row.state.is_gone()) {
+            let reader = BulkReader { proposer, shard, consistency: stale };
+            let totals = reader.retained_totals(row.id, now).await?;
+            retained.blobs += totals.blobs;
+            size_bytes += totals.size_bytes;
         }
-        answer.kept_bytes += size_bytes;
+        retained.size_bytes += size_bytes;
+
         let cost = price(&row)
             .map(|(storage, gigabyte)| u128::from(size_bytes) * storage / u128::from(gigabyte));
         // Without the price of one backend, the sum would be too small.
         let cost = if size_bytes == 0 { Some(0) } else { cost };
-        answer.kept_nano_usd = answer
-            .kept_nano_usd
+        retained.month_nano_usd = retained
+            .month_nano_usd
             .zip(cost)
             .map(|(sum, cost)| sum.saturating_add(u64::try_from(cost).unwrap_or(u64::MAX)));
     }
-    Ok(answer)
+    Ok(retained)
 }
