@@ -278,3 +278,18 @@ def test_deleted_data_counts_as_retained_at_once_and_moved_data_does_not(site):
     delete(node, ["deleted"])
 
     assert node.cli("backup", "list")["kept_bytes"] // harness.MIB == 1
+
+
+def test_costs_state_the_data_that_backups_retain(site):
+    node = site.one_node(1, BACKUPS)
+    eventually(lambda: node.cli("backup", "list")["kept_ms"], bool, "retention")
+    node.cli("tier", "prices", "aws-us-east-1", "hot=STANDARD")
+    node.s3.put_object(Bucket=BUCKET, Key="photo", Body=harness.payload(harness.MIB, "photo"))
+    (existing,) = node.cli("costs")["costs"]
+
+    delete(node, ["photo"])
+
+    costs = node.cli("costs")
+    assert costs["costs"][0]["size_bytes"] == 0
+    assert costs["backup_retained"]["size_bytes"] // harness.MIB == 1
+    assert costs["backup_retained"]["month_nano_usd"] == pytest.approx(existing["month_nano_usd"], rel=0.05)

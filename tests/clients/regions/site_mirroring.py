@@ -62,6 +62,11 @@ def mirrored_deletions(case):
     equal([read(site, "report") for site in sites], [b"good"] * 3, "the object after the rollback")
     equal([recoverable(site) for site in sites], [[BUCKET]] * 3, "the buckets with deleted versions")
     equal([one["version_id"] for one in us.cli("site", "deleted", BUCKET)["versions"]], [bad[1]], "the versions")
+    us.cli("tier", "prices", "aws-us-east-1", "hot=STANDARD")
+    kept = us.cli("costs")["site_deleted"]
+    check(kept["size_bytes"] == 300_000 and kept["month_nano_usd"] > 0, f"the cost of the deleted version is {kept}")
+    equal(us.cli("costs", f"s3://{BUCKET}/rep")["site_deleted"], kept, "the cost under its prefix")
+    equal(us.cli("costs", f"s3://{BUCKET}/other")["site_deleted"]["size_bytes"], 0, "the size under another prefix")
     with refused("NoSuchVersion"):
         us.s3.get_object(Bucket=BUCKET, Key="report", VersionId=bad[1])
     us.cli("verify")
@@ -297,6 +302,10 @@ def mirrored_bucket_deletion(case):
     equal(outcome(us.s3.get_bucket_policy, Bucket="web"), "NoSuchBucketPolicy", "its policy")
     eventually(lambda: reports(us, "deleted_bucket_kept"), "the problem")
     us.cli("verify")
+
+    [kept] = us.cli("site", "deleted")["buckets"]
+    kept_bytes = kept["deleted_bytes"] + kept["remaining_bytes"]
+    equal(us.cli("costs")["site_deleted"]["size_bytes"], kept_bytes, "the deleted bucket's size in the costs")
 
     [deleted] = recoverable(us)
     us.refuses("site", "recover", deleted, saying=["--as"])

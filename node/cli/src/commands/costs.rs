@@ -48,12 +48,51 @@ async fn show(args: Args, output: Output) -> Result<(), Error> {
     });
     let found = args.target.connect().await?.call(request.unwrap_or_default()).await?;
     let stopped_at = Some(&found.stopped_at).filter(|key| !key.is_empty());
-    let value = json!({ "costs": found.costs.iter().map(to_json).collect::<Vec<_>>(), "stopped_at": stopped_at });
+    let value = json!({
+        "costs": found.costs.iter().map(to_json).collect::<Vec<_>>(),
+        "stopped_at": stopped_at,
+        "site_deleted": found.site_deleted.as_ref().map(amount_to_json),
+        "backup_retained": found.backup_retained.as_ref().map(amount_to_json),
+    });
     output.print(&value, || {
-        let rest = stopped_at
-            .map(|key| format!("\nonly keys up to {key:?} were read: use a longer prefix"));
-        table(&["NAME", "SIZE", "MONTHLY COST"], found.costs.iter().map(row))
-            + &rest.unwrap_or_default()
+        let mut lines = vec![table(&["NAME", "SIZE", "MONTHLY COST"], found.costs.iter().map(row))];
+        lines.extend(
+            stopped_at.map(|key| format!("only keys up to {key:?} were read: use a longer prefix")),
+        );
+
+        lines.extend(note(
+            found.site_deleted.as_ref(),
+            "deleted versions that this site keeps",
+            "site deleted",
+        ));
+        lines.extend(note(
+            found.backup_retained.as_ref(),
+            "deleted data that backups retain",
+            "backup list",
+        ));
+        lines.join("\n")
+    })
+}
+
+/// States the stored data that the table omits. An amount that was not reported is not zero.
+fn note(cost: Option<&admin::StorageCost>, subject: &str, command: &str) -> Option<String> {
+    let amount = match cost {
+        None => "any".to_owned(),
+        Some(cost) if cost.size_bytes == 0 => return None,
+        Some(cost) => {
+            let about = if cost.is_estimate { "about " } else { "" };
+            let month = cost.month_nano_usd.map(|month| format!(" ({} a month)", dollars(month)));
+            format!("{about}{}{} of", bytes(cost.size_bytes), month.unwrap_or_default())
+        }
+    };
+    Some(format!("not included: {amount} {subject}; see `vaultaire {command}`"))
+}
+
+fn amount_to_json(cost: &admin::StorageCost) -> serde_json::Value {
+    json!({
+        "size_bytes": cost.size_bytes,
+        "month_nano_usd": cost.month_nano_usd,
+        "is_estimate": cost.is_estimate,
     })
 }
 

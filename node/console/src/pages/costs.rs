@@ -26,7 +26,7 @@ pub async fn show(visit: &Visit<'_>) -> PageResult {
         prefix: prefix.to_owned(),
         only_compressed: false,
     });
-    let admin::MeasureCostsResponse { costs, stopped_at } =
+    let admin::MeasureCostsResponse { costs, stopped_at, site_deleted, backup_retained } =
         visit.ask(request.unwrap_or_default()).await?;
     let scale = demo::scale(demo::current(visit));
     let below = |name: &str| match (is_in_bucket, format!("{prefix}{name}")) {
@@ -56,7 +56,26 @@ pub async fn show(visit: &Visit<'_>) -> PageResult {
                 }
             }
         }))
+        (omitted(site_deleted.as_ref(), "deleted versions that this site keeps", scale))
+        (omitted(backup_retained.as_ref(), "deleted data that backups retain", scale))
     })
+}
+
+/// States the stored data that the table omits. An amount that was not reported is not zero.
+fn omitted(cost: Option<&admin::StorageCost>, subject: &str, scale: u32) -> Html {
+    let Some(cost) = cost else {
+        return html! { p { "Not included: any " (subject) "." } };
+    };
+
+    html! {
+        @if cost.size_bytes > 0 {
+            p {
+                "Not included: " @if cost.is_estimate { "about " } (size(cost.size_bytes.saturating_mul(scale.into()))) " of " (subject)
+                @if let Some(month) = cost.month_nano_usd { ", for " (money(month.saturating_mul(scale.into()))) " per month" }
+                "."
+            }
+        }
+    }
 }
 
 pub async fn savings(visit: &Visit<'_>) -> PageResult {

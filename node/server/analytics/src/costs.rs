@@ -1,5 +1,5 @@
-//! Computes the monthly storage cost of buckets and prefixes from the catalog and the price book. Request costs are
-//! not included.
+//! Computes the monthly storage cost of buckets and prefixes from the catalog and the price book. Deleted data that is
+//! still stored is reported apart from them. Request costs are not included.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use vaultaire_cluster::error::Error;
+use vaultaire_data::backup::stored::retained_data;
 use vaultaire_data::pricing::{gather, month_nano_usd};
 use vaultaire_data::{buckets, packs};
 use vaultaire_learner::live::quote::quotes;
@@ -17,9 +18,9 @@ use vaultaire_proto::id::form::MEMBER_OVERHEAD_BYTES;
 use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Location, Version, VersionEntry};
 use vaultaire_proto::prices::Book;
-use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::transfer::Transfer;
-use vaultaire_proto::{Consistency, ObjectKey};
+use vaultaire_proto::{BucketId, Consistency, ObjectKey};
 use vaultaire_runtime::grpc::handler::reads;
 use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::{admin, handlers};
@@ -45,18 +46,13 @@ async fn measure(
     request: admin::MeasureCostsRequest,
 ) -> Result<admin::MeasureCostsResponse, Error> {
     let mut answer = match request.bucket.as_str() {
-        "" => admin::MeasureCostsResponse {
-            costs: of_buckets(ctx, &request).await?,
-            stopped_at: String::new(),
-        },
+        "" => of_cluster(ctx, &request).await?,
         name => {
-            of_folder(
-                ctx,
-                &names::find_bucket(&ctx.proposer, name).await?,
-                &request.prefix,
-                PAGES_MAX,
-            )
-            .await?
+            let bucket = names::find_bucket(&ctx.proposer, name).await?;
+            let folder = of_folder(ctx, &bucket, &request.prefix, PAGES_MAX).await?;
+            let site_deleted = of_deleted_versions(ctx, vec![bucket], &request.prefix).await?;
+
+            admin::MeasureCostsResponse { site_deleted: Some(site_deleted), ..folder }
         }
     };
     answer.costs.sort_by_key(|cost| Reverse((cost.month_nano_usd, cost.size_bytes)));
@@ -65,6 +61,90 @@ async fn measure(
         answer.costs.truncate(COSTS_MAX);
     }
     Ok(answer)
+}
+
+async fn of_cluster(
+    ctx: &Arc<AnalyticsContext>,
+    request: &admin::MeasureCostsRequest,
+) -> Result<admin::MeasureCostsResponse, Error> {
+    let costs = of_buckets(ctx, request).await?;
+    let mut answer = admin::MeasureCostsResponse { costs, ..Default::default() };
+    if request.only_compressed {
+        return Ok(answer);
+    }
+
+    let mut all = buckets::all(&ctx.proposer).await?;
+    all.extend(queries::deleted_buckets(ctx.proposer.catalog(), FRESH).await?);
+    answer.site_deleted = Some(of_deleted_versions(ctx, all, "").await?);
+
+    let retained = retained_data(&ctx.proposer).await?;
+    answer.backup_retained = Some(admin::StorageCost {
+        size_bytes: retained.size_bytes,
+        month_nano_usd: retained.month_nano_usd.map(|month| month.try_into().unwrap_or(i64::MAX)),
+        ..admin::StorageCost::default()
+    });
+    Ok(answer)
+}
+
+/// The sum of the versions that a site keeps after their deletion, or after that of their bucket.
+async fn of_deleted_versions(
+    ctx: &AnalyticsContext,
+    buckets: Vec<Bucket>,
+    prefix: &str,
+) -> Result<admin::StorageCost, Error> {
+    let mut holders = Vec::new();
+    for bucket in buckets {
+        let is_deleted = bucket.phase == BucketPhase::Deleted;
+        if is_deleted || bucket.rules.has_site_replicas {
+            let area = bucket.id.recovery_area();
+            holders.extend(queries::bucket_by_id(ctx.proposer.catalog(), FRESH, area).await?);
+        }
+        holders.extend(is_deleted.then_some(bucket));
+    }
+
+    let pages = (PAGES_MAX / holders.len().max(1)).max(1);
+    let mut sum = admin::StorageCost { month_nano_usd: Some(0), ..Default::default() };
+    for holder in &holders {
+        let mut read = of_folder(ctx, holder, prefix, pages).await?;
+        let is_partial = !read.stopped_at.is_empty();
+        sum.is_estimate |= is_partial;
+
+        // Only the size of a whole bucket is known without reading it.
+        if is_partial && prefix.is_empty() {
+            let rest = of_unread(ctx, holder, &read.costs).await?;
+            read.costs.push(rest);
+        }
+
+        for cost in read.costs {
+            let months = sum.month_nano_usd.zip(cost.month_nano_usd);
+            sum.month_nano_usd = months.map(|(sum, month)| sum.saturating_add(month));
+            sum.size_bytes += cost.size_bytes;
+        }
+    }
+    Ok(sum)
+}
+
+/// The versions of a bucket that were not read, at the hot tier's price.
+async fn of_unread(
+    ctx: &AnalyticsContext,
+    bucket: &Bucket,
+    read: &[admin::StorageCost],
+) -> Result<admin::StorageCost, Error> {
+    let read_bytes = read.iter().map(|cost| cost.size_bytes).sum();
+    let size_bytes = size_of_bucket(ctx, bucket.id).await?.saturating_sub(read_bytes);
+
+    let facts = BucketFacts::read(ctx, bucket).await?;
+    let month = facts.book.as_ref().map(|book| month_nano_usd(book, book.hot_tier(), size_bytes));
+    Ok(admin::StorageCost { size_bytes, month_nano_usd: month, ..Default::default() })
+}
+
+async fn size_of_bucket(ctx: &AnalyticsContext, bucket: BucketId) -> Result<u64, Error> {
+    let mut size_bytes = 0;
+    for shard in ctx.proposer.shards() {
+        let row = queries::shard_bucket(ctx.proposer.catalog(), FRESH, shard, bucket).await?;
+        size_bytes += row.map_or(0, |row| row.size_bytes);
+    }
+    Ok(size_bytes)
 }
 
 async fn of_buckets(
@@ -193,7 +273,11 @@ async fn of_folder(
         }
     }
     let costs = sums.into_iter().map(|(name, cost)| admin::StorageCost { name, ..cost });
-    Ok(admin::MeasureCostsResponse { costs: costs.collect(), stopped_at: list.key_marker })
+    Ok(admin::MeasureCostsResponse {
+        costs: costs.collect(),
+        stopped_at: list.key_marker,
+        ..Default::default()
+    })
 }
 
 /// Adds the cost of one version. A tier without a price is priced as the hot tier.
