@@ -395,8 +395,8 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "Versions were not queued for {{ $labels.subject }}"
-          action: "`vaultaire replication status` shows the command that replicates them. If they are not needed there, use `vaultaire replication acknowledge`."
+          summary: "Replication to {{ $labels.subject }} has skipped versions, or a restore has lost writes"
+          action: "`vaultaire replication status` shows how to close the gap. To accept it, use `vaultaire replication acknowledge`."
       - alert: VaultaireFailbackBlocked
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="failback_blocked", cause=""})
         for: 15m

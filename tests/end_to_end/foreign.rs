@@ -1,6 +1,7 @@
 //! Replication to a plain S3 service: to another node that is used as one, and to moto.
 
 mod line;
+mod restores;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -448,6 +449,95 @@ async fn locks_travel_and_only_get_stronger() {
             .expect("a hold");
         assert_eq!(arrived().await, (Some(date(2)), true));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tags_and_locks_reach_noncurrent_replicas() {
+    const LOCKED: &str = "locked";
+    let (sites, _store) = Sites::with_node_as_store().await;
+    let Sites { here, there, line, .. } = &sites;
+    for client in [here, there] {
+        let create = client.create_bucket().bucket(LOCKED).object_lock_enabled_for_bucket(true);
+        create.send().await.expect("a bucket");
+    }
+    sites.run(&["bucket", "replicate", LOCKED, "--to", "s3"]).done();
+
+    let wait = || sites.run(&["replication", "wait", LOCKED]);
+    let put = async |key| {
+        let put = here.put_object().bucket(LOCKED).key(key).send().await;
+        put.expect("a version").version_id.expect("an ID")
+    };
+    let hold = async |version: &str, status| {
+        let hold = ObjectLockLegalHold::builder().status(status).build();
+        let request = here.put_object_legal_hold().bucket(LOCKED).key("deed").version_id(version);
+        request.legal_hold(hold).send().await.expect("a hold");
+    };
+    let head = async |version: Option<String>| {
+        let request = there.head_object().bucket(LOCKED).key("deed").set_version_id(version);
+        request.send().await.expect("a replica")
+    };
+
+    let old = put("deed").await;
+    wait().done();
+    let replica = head(None).await.version_id;
+
+    sites.run(&["remote", "pause", "s3"]).done();
+    let skipped = put("deed").await;
+    put("deed").await;
+    put("deed of sale").await;
+    sites.run(&["remote", "resume", "s3"]).done();
+    wait().done();
+
+    // A listing that fails does not show that there is no replica.
+    line.doom("versions=", Fate::IsRefused(403, "AccessDenied"));
+    line.doom("versions=", Fate::IsRefused(403, "AccessDenied"));
+    hold(&old, ObjectLockLegalHoldStatus::On).await;
+    wait().refused(1, &["1 failed", "s3:ListBucketVersions"]);
+    line.spare_all();
+
+    let until = DateTime::from_secs(4_000_000_000);
+    let retention = ObjectLockRetention::builder().mode(ObjectLockRetentionMode::Governance);
+    let retain = here.put_object_retention().bucket(LOCKED).key("deed").version_id(&old);
+    retain.retention(retention.retain_until_date(until).build()).send().await.expect("a date");
+    for version in [&old, &skipped] {
+        let tagging = Tagging::builder().tag_set(tag("case", "7")).build().expect("tags");
+        let request = here.put_object_tagging().bucket(LOCKED).key("deed").version_id(version);
+        request.tagging(tagging).send().await.expect("new tags");
+    }
+    sites.run(&["replication", "retry", LOCKED]).done();
+    wait().done();
+
+    let locked = head(replica.clone()).await;
+    assert_eq!(locked.object_lock_legal_hold_status, Some(ObjectLockLegalHoldStatus::On));
+    assert_eq!(locked.object_lock_retain_until_date, Some(until));
+    let tags = there.get_object_tagging().bucket(LOCKED).key("deed").set_version_id(replica);
+    assert_eq!(tags.send().await.expect("tags").tag_set, [tag("case", "7")]);
+    let current = head(None).await;
+    assert_ne!(current.object_lock_legal_hold_status, Some(ObjectLockLegalHoldStatus::On));
+    assert_eq!(current.object_lock_retain_until_date, None);
+
+    hold(&skipped, ObjectLockLegalHoldStatus::On).await;
+    wait().refused(1, &["1 failed", "no replica of this version to lock"]);
+    hold(&skipped, ObjectLockLegalHoldStatus::Off).await;
+    sites.run(&["replication", "retry", LOCKED]).done();
+    wait().done();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_newer_version_of_another_bucket_stays_current() {
+    let (sites, _store) = Sites::with_node_as_store().await;
+    let here = &sites.here;
+    here.create_bucket().bucket("other").send().await.expect("a new bucket");
+    set_versioning(here, "other", BucketVersioningStatus::Enabled).await;
+    sites.run(&["bucket", "replicate", "other", "--to", "s3", "--as", COPY]).done();
+
+    write(here, BUCKET, "key", "older").await;
+    write(here, "other", "key", "newer").await;
+    sites.run(&["replication", "wait", "other"]).done();
+
+    sites.replicate(&["--existing"]).done();
+    sites.wait().done();
+    assert_eq!(sites.history("key").await, ["newer"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

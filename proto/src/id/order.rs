@@ -87,7 +87,7 @@ impl Writer {
         let VersionId { generation, index, sub } = self.position;
         let bits = KIND.of(TIMED)
             | TIME.of(time.0)
-            | TAG.of(xxhash_rust::xxh3::xxh3_64_with_seed(&self.cluster.0, self.now.0 / 1000))
+            | TAG.of(tag(self.cluster, self.now))
             | SHARD.of(self.shard.0.saturating_sub(1).into())
             | GENERATION.of(generation.saturating_sub(1).into())
             | INDEX.of(index)
@@ -100,6 +100,16 @@ impl VersionId {
     /// None: it is an ordinary id.
     pub fn time(self) -> Option<TimeMs> {
         (KIND.within(self) == TIMED).then(|| TimeMs(TIME.within(self)))
+    }
+
+    /// Whether this cluster gave the ID to a version that was modified at this time. The tag is short, so about one in
+    /// 10,000 IDs of other clusters passes too.
+    pub fn is_written_by(self, cluster: ClusterId, modified: TimeMs) -> bool {
+        let Some(time) = self.time() else { return false };
+
+        // The ID's time is ahead of the writer's clock if it had to follow another ID.
+        let clocks = [time, TimeMs(time.0.saturating_sub(1)), modified];
+        clocks.into_iter().any(|now| tag(cluster, now) == TAG.within(self))
     }
 
     /// The greatest id that has this time.
@@ -161,6 +171,10 @@ impl VersionId {
     }
 }
 
+fn tag(cluster: ClusterId, now: TimeMs) -> u64 {
+    xxhash_rust::xxh3::xxh3_64_with_seed(&cluster.0, now.0 / 1000) & TAG.mask()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -175,6 +189,17 @@ mod tests {
         let id = writer(1, (1 << 40) - 1, 1_800_000_000_000).id_after(None);
         assert_eq!((id.time(), id.log_index()), (Some(TimeMs(1_800_000_000_000)), (1 << 40) - 1));
         assert!(id.is_of_version() && id > VersionId { generation: 8192, index: u64::MAX, sub: 0 });
+    }
+
+    #[test]
+    fn a_cluster_recognizes_its_own_ids() {
+        let ahead = writer(2, 900, 1_000_000).id_after(None);
+
+        for newest in [None, Some(ahead)] {
+            let id = writer(1, 7, 5000).id_after(newest);
+            assert!(id.is_written_by(ClusterId([1; 16]), TimeMs(5000)));
+            assert!(!id.is_written_by(ClusterId([2; 16]), TimeMs(5000)));
+        }
     }
 
     #[test]

@@ -230,6 +230,29 @@ pub(crate) fn parse(document: &[u8], scope: Scope<'_>) -> Result<Page, SourceErr
     Ok((page, next_markers(document, scope)?))
 }
 
+/// The IDs of one key's data versions in a page, and the markers of the next page if that may have more. The key must
+/// be the listing's prefix, so that its versions come first.
+pub(crate) fn version_ids(
+    document: &[u8],
+    key: &str,
+) -> Result<(Vec<String>, Option<Markers>), SourceError> {
+    let decoded = key_decoder(document)?;
+    let mut ids = Vec::new();
+    let mut has_ended = false;
+
+    for mut entry in records(document, &["Version"])? {
+        let listed = entry.remove("Key").ok_or_else(garbled)?;
+        if decoded(listed) == key {
+            ids.push(entry.remove("VersionId").ok_or_else(garbled)?);
+        } else {
+            has_ended = true;
+        }
+    }
+
+    let next = next_markers(document, Scope::AllVersions)?;
+    Ok((ids, next.filter(|_| !has_ended)))
+}
+
 /// MinIO omits metadata that the access key may not read. Releases without `Internal` may omit the encryption.
 fn shows_no_encryption(entry: &BTreeMap<String, String>) -> bool {
     let Some(metadata) = entry.get("UserMetadata") else { return false };

@@ -49,6 +49,11 @@ impl Line {
         self.state().fates.push((text.to_owned(), fate));
     }
 
+    /// Withdraws the fates that no request has met yet.
+    pub fn spare_all(&self) {
+        self.state().fates.clear();
+    }
+
     /// How many requests had this text in their heads.
     pub fn count(&self, text: &str) -> usize {
         self.state().heads.iter().filter(|head| head.contains(text)).count()

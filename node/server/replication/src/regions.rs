@@ -16,6 +16,7 @@ pub mod foreign;
 pub mod sender;
 pub mod shipment;
 mod destination;
+mod restores;
 mod lineage;
 mod forwarding;
 pub mod board;

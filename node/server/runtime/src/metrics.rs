@@ -114,6 +114,8 @@ pub struct LinkGauges {
     pub held: u64,
     pub skipped: u64,
     pub is_blocked: bool,
+    /// Whether a plain S3 service may have writes that a restore has lost here.
+    pub may_have_lost_writes: bool,
 }
 
 /// One shard's part of a gauge. Dropping it withdraws the part, so a former leader reports nothing.

@@ -23,9 +23,13 @@ use super::description::{
 use super::{Call, ForeignStore, escaped, failure, parsed, refused};
 use crate::provider::Support;
 use crate::region::{Payload, RegionError};
+use crate::source_bucket::listing::{self, Markers};
 
 /// How many interrupted multipart uploads are remembered for resuming. Others start again.
 const OPEN_UPLOADS_MAX: usize = 1000;
+/// The search for a noncurrent replica reads at most this many pages of a listing, with a HEAD for each version.
+const SEARCH_PAGES_MAX: usize = 10;
+const SEARCH_PAGE_SIZE: &str = "100";
 const NAMESPACE: &str = r#"xmlns="http://s3.amazonaws.com/doc/2006-03-01/""#;
 
 /// Open multipart uploads, by the request path of their key.
@@ -36,6 +40,7 @@ pub(super) type OpenUploads = Mutex<BTreeMap<String, Arc<Upload>>>;
 pub struct RemoteKey<'a> {
     store: &'a ForeignStore,
     bucket: BucketName,
+    key: ObjectKey,
     path: String,
 }
 
@@ -95,10 +100,15 @@ impl ForeignStore {
         Ok(far)
     }
 
+    /// Whether a replica of the version may have outdated tags.
+    pub fn needs_tags_of(&self, version: &Version) -> bool {
+        version.replication.tags_changed.is_some() && !self.omits_tags
+    }
+
     pub(super) fn unchecked_key(&self, bucket: &BucketName, key: &ObjectKey) -> RemoteKey<'_> {
         let segments: Vec<String> = key.as_str().split('/').map(escaped).collect();
         let path = format!("/{bucket}/{}", segments.join("/"));
-        RemoteKey { store: self, bucket: bucket.clone(), path }
+        RemoteKey { store: self, bucket: bucket.clone(), key: key.clone(), path }
     }
 }
 
@@ -139,6 +149,69 @@ impl RemoteKey<'_> {
             StatusCode::BAD_REQUEST => {
                 Err(refused("InvalidArgument", "HEAD of this key is a bad request"))
             }
+            status => Err(failure(status, b"")),
+        }
+    }
+
+    /// The newest replica of a version, whether or not it is current. `None`: the store has none.
+    pub async fn find_replica(
+        &self,
+        version: &Version,
+    ) -> Result<Option<RemoteObject>, RegionError> {
+        let mut markers = Markers::new();
+        for _ in 0..SEARCH_PAGES_MAX {
+            let (ids, next) = self.version_ids(&markers).await?;
+            for id in ids {
+                let found = self.head_version(id).await?;
+                let replica =
+                    found.filter(|far| far.origin == Some((version.id, version.modified)));
+                if replica.is_some() {
+                    return Ok(replica);
+                }
+            }
+
+            let Some(next) = next else { return Ok(None) };
+            markers = next;
+        }
+
+        Err(refused("InvalidRequest", "the key has too many versions to find a noncurrent replica"))
+    }
+
+    async fn version_ids(
+        &self,
+        markers: &Markers,
+    ) -> Result<(Vec<String>, Option<Markers>), RegionError> {
+        let mut query = vec![
+            ("encoding-type", "url"),
+            ("max-keys", SEARCH_PAGE_SIZE),
+            ("prefix", self.key.as_str()),
+            ("versions", ""),
+        ];
+        query.extend(markers.iter().map(|(name, value)| (*name, value.as_str())));
+
+        let document = match self.store.document(&self.bucket, &query).await {
+            Err(RegionError::Refused { code, .. }) if code == "AccessDenied" => {
+                return Err(noncurrent_denied());
+            }
+            document => document?,
+        };
+        listing::version_ids(&document, self.key.as_str())
+            .map_err(|_| RegionError::Garbled("its listing of versions is not valid".to_owned()))
+    }
+
+    /// `None`: the version was removed since it was listed, or another client has written it with SSE-C.
+    async fn head_version(&self, id: String) -> Result<Option<RemoteObject>, RegionError> {
+        let query = &[("versionId", id.as_str())];
+        let call = Call { method: Method::HEAD, query, ..Call::default() };
+        let answer = self.store.send(&self.path, call).await?;
+
+        match answer.status() {
+            // Without its ID, an update would change the current version.
+            StatusCode::OK => {
+                Ok(Some(RemoteObject { version: Some(id), ..RemoteObject::of(answer.headers()) }))
+            }
+            StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => Ok(None),
+            StatusCode::FORBIDDEN => Err(noncurrent_denied()),
             status => Err(failure(status, b"")),
         }
     }
@@ -254,7 +327,7 @@ impl RemoteKey<'_> {
         now: TimeMs,
     ) -> Result<(), RegionError> {
         let (tags, guards) = (&version.attributes.tags, &version.attributes.guards);
-        if version.replication.tags_changed.is_some() && !self.store.omits_tags {
+        if self.store.needs_tags_of(version) {
             let tag = |(key, value): &(String, String)| {
                 format!("<Tag><Key>{}</Key><Value>{}</Value></Tag>", escape(key), escape(value))
             };
@@ -335,6 +408,11 @@ impl RemoteKey<'_> {
             outcome => outcome,
         }
     }
+}
+
+fn noncurrent_denied() -> RegionError {
+    let why = "to update a noncurrent replica, the key needs s3:ListBucketVersions and s3:GetObjectVersion";
+    refused("AccessDenied", why)
 }
 
 /// The next steps for an operator if a store does not implement something in a request.

@@ -6,7 +6,7 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::LinkChange;
-use vaultaire_proto::row::link::{Link, LinkProgress, Links};
+use vaultaire_proto::row::link::{Contact, Link, LinkProgress, Links};
 use vaultaire_proto::row::replication::{self, RecoveryPointNote};
 use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
 use vaultaire_runtime::admin::{self, ReplicationLink};
@@ -22,7 +22,7 @@ handlers! {
 }
 
 /// Describes the gaps of a link, with the commands that close them.
-pub fn notes(link: &ReplicationLink) -> Vec<String> {
+pub fn notes(link: &ReplicationLink, contact: Option<&Contact>) -> Vec<String> {
     let ReplicationLink { bucket, remote, destination, skipped, .. } = link;
     let accept = format!("`vaultaire replication acknowledge {bucket} --to {remote}`");
     let mut notes = Vec::new();
@@ -36,7 +36,14 @@ pub fn notes(link: &ReplicationLink) -> Vec<String> {
              --with-archives to restore archived ones, or accept the gap with {accept}"
         ));
     }
-    if link.lost_at_ms.is_some() {
+    if link.lost_at_ms.is_some() && contact.is_some_and(|contact| contact.is_foreign) {
+        notes.push(format!(
+            "this cluster was restored or rolled back, and {remote} may have later writes that were \
+             lost here. Replication makes the restored versions current there again, and deletes no \
+             version. Keys that were created later stay current there: copy them back or delete \
+             them, then run {accept}"
+        ));
+    } else if link.lost_at_ms.is_some() {
         notes.push(format!(
             "this region was restored or rolled back, and {remote} has later writes that were lost \
              here: unless {remote} already replicates to this bucket, run `vaultaire bucket \

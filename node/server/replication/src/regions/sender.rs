@@ -15,7 +15,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::LinkChange;
 use vaultaire_proto::row::link::{LinkProgress, Links};
 use vaultaire_proto::row::replication::Remote;
-use vaultaire_proto::{BucketId, Consistency, GroupId, Operation};
+use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, TimeMs};
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_runtime::metrics::LinkGauges;
 use vaultaire_runtime::workers::WorkerContext;
@@ -141,6 +141,8 @@ impl ReplicaSender {
             sum.held += link.held.count;
             sum.skipped += link.skipped;
             sum.is_blocked |= links.problem(link).is_some();
+            let is_foreign = links.contact(&link.remote).is_some_and(|contact| contact.is_foreign);
+            sum.may_have_lost_writes |= is_foreign && link.lost_at > TimeMs(0);
             let row = queries::shard_bucket(catalog, stale, shard, link.bucket).await?;
             let crossed = row.and_then(|row| row.shared).map_or(0, |shared| shared.crossed);
             let before = self.crossed.insert((shard, link.bucket), crossed).unwrap_or(crossed);

@@ -45,7 +45,7 @@ use crate::regions::board::{Job, LinkScheduler};
 use crate::regions::destination::Destinations;
 use crate::regions::transfer::Transfer;
 use crate::regions::transfer::foreign::WriteOrder;
-use crate::regions::{forwarding, rejoin};
+use crate::regions::{forwarding, rejoin, restores};
 
 const JOBS_MAX: usize = 32;
 /// The limit on concurrent jobs for existing versions, which leaves capacity for new ones.
@@ -351,10 +351,18 @@ impl Shipment {
             rejoin::ensure_present(&links, &self.remote, self.context.proposer.clock().now())?;
         }
 
-        let (heard, mut buckets, taken) = self.exchange(&links, occasion).await?;
+        let (mut heard, mut buckets, mut taken) = self.exchange(&links, occasion).await?;
         if let Some(store) = self.region.foreign() {
             let here = (self.context.proposer.catalog(), self.shard);
-            let confirmed = links.heard(&self.remote).map(|heard| heard.at).unwrap_or_default();
+            let former = links.heard(&self.remote);
+            heard.receipt = restores::receipt(here.0, heard.receipt, former).await?;
+            if former.is_some_and(|former| former.receipt.round < heard.receipt.round) {
+                let lost =
+                    |one: &LinkProgress| restores::lost_row(&one.link, self.source(&one.link));
+                taken.extend(links.links.iter().map(lost));
+            }
+
+            let confirmed = former.map(|heard| heard.at).unwrap_or_default();
             for (progress, id) in links.links.iter().zip(&mut buckets) {
                 *id = self.destinations.id(here, store, &progress.link, *id, confirmed).await?;
             }

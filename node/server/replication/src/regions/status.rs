@@ -183,7 +183,7 @@ async fn notes(
         let problem = parts.iter().find_map(|part| part.links.problem(&part.progress.link));
         notes.extend(problem.map(str::to_owned));
     }
-    notes.extend(gaps::notes(sum));
+    notes.extend(gaps::notes(sum, contacts().next()));
     if contacts().any(|contact| contact.heard.is_some_and(|heard| heard.is_repairing)) {
         notes
             .push(format!("{remote} has lost a backend, and has not yet repaired all of its data"));

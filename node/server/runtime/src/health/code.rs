@@ -160,7 +160,7 @@ codes! {
     ReplicationStuck = "replication_stuck", Warning,
         "`vaultaire replication status` shows the cause. Then use `vaultaire replication retry` or `vaultaire replication allow-deletions`.";
     ReplicationSkipped = "replication_skipped", Warning,
-        "`vaultaire replication status` shows the command that replicates them. If they are not needed there, use `vaultaire replication acknowledge`.";
+        "`vaultaire replication status` shows how to close the gap. To accept it, use `vaultaire replication acknowledge`.";
     FailbackBlocked = "failback_blocked", Error,
         "`vaultaire info` names the other region.";
     KeyUnusable = "key_unusable", Critical,

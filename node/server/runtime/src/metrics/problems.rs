@@ -178,6 +178,11 @@ impl LinkGauges {
             ),
             (Code::ReplicationStuck, self.failed + self.held > 0, "has failed or blocked versions"),
             (Code::ReplicationSkipped, self.skipped > 0, "has skipped versions"),
+            (
+                Code::ReplicationSkipped,
+                self.may_have_lost_writes,
+                "may have left objects there that a restore has lost here",
+            ),
         ];
 
         let problems =

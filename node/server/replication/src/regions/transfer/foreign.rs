@@ -9,6 +9,7 @@
 //! 3. Its last bytes are sent only after a quorum has confirmed that this node leads the shard.
 //! 4. A write that got no answer, or that a former leader may have sent, is given time to take effect.
 
+mod attributes;
 mod content_md5;
 mod step;
 
@@ -30,7 +31,7 @@ use vaultaire_proto::{BucketId, CatalogError, Consistency, GroupId, LinkId, Obje
 use vaultaire_runtime::workers::{Leads, WorkerContext};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::provider::Support;
-use vaultaire_storage::region::foreign::description::{RemoteObject, Standing};
+use vaultaire_storage::region::foreign::description::RemoteObject;
 use vaultaire_storage::region::foreign::objects::{Condition, RemoteKey};
 use vaultaire_storage::region::foreign::{ForeignStore, UNFIT};
 use vaultaire_storage::region::{Payload, RegionError};
@@ -213,16 +214,24 @@ impl Transfer {
             return Ok(());
         }
         // A newer version was already sent, so a frequently written key needs one transfer for many rows.
-        if *reached > Some(row.version) {
+        let is_superseded = *reached > Some(row.version);
+        if is_superseded && self.changed_version(store, row).await?.is_none() {
             return Ok(());
         }
+
         store.check_versioning(&self.destination).await?;
         let far = store.key(&self.destination, &row.key).await?;
         let errand = RowTransfer { transfer: self, parcel, store, far };
-        if row.is_whole || row.removal.is_some() {
-            *reached = errand.bring_up_to_date().await?.max(*reached);
-        } else {
-            errand.update_attributes().await?;
+        if is_superseded || !row.is_whole && row.removal.is_none() {
+            return errand.update_attributes().await;
+        }
+
+        let outcome = errand.bring_up_to_date().await?;
+        *reached = outcome.max(*reached);
+
+        // A newer version took its place, but it may have a replica from before its tags or locks changed.
+        if row.removal.is_none() && outcome > Some(row.version) {
+            errand.update_noncurrent().await?;
         }
         Ok(())
     }
@@ -338,32 +347,6 @@ impl RowTransfer<'_> {
             TransferError::There(_) | TransferError::Here(_) => self.far.forget_upload().await,
         }
         setback
-    }
-
-    /// Replicates changed tags and locks. They apply only to the current object, and never revive one.
-    async fn update_attributes(&self) -> Result<(), TransferError> {
-        let current = self.far.head().await?;
-        match self.transfer.find(&self.parcel.row, false).await? {
-            Some(entry) if Standing::of(current.as_ref(), &entry) == Standing::Same => {
-                self.update(current.as_ref(), &entry).await
-            }
-            Some(_) | None => Ok(()),
-        }
-    }
-
-    async fn update(
-        &self,
-        current: Option<&RemoteObject>,
-        entry: &VersionEntry,
-    ) -> Result<(), TransferError> {
-        let (Some(current), VersionEntry::Object(version)) = (current, entry) else {
-            return Ok(());
-        };
-        self.confirm_lead().await?;
-        match self.far.update(current, version, self.transfer.proposer.clock().now()).await {
-            Ok(()) => Ok(()),
-            Err(error) => Err(self.after(TransferError::There(error)).await),
-        }
     }
 
     async fn write(

@@ -3,13 +3,14 @@
 
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::shard_of;
+use vaultaire_proto::object::selector::VersionSelector;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::link::Unsent;
 use vaultaire_proto::row::tombstone::Removal;
-use vaultaire_proto::{CatalogError, Consistency, VersionId};
+use vaultaire_proto::{BucketId, CatalogError, Consistency, VersionId};
 use vaultaire_storage::region::foreign::description::{RemoteObject, Standing};
 
-use super::{RowTransfer, TransferError};
+use super::{RowTransfer, TransferError, WriteOrder};
 use crate::regions::board::TransferOutcome;
 use crate::regions::newest::Search;
 
@@ -47,8 +48,15 @@ impl RowTransfer<'_> {
             Standing::Ahead if is_object && self.is_erased(current).await? => {
                 return Ok(Step::Write(reached, change_to(row, entry)));
             }
+            Standing::Ahead if self.is_lost(current).await? => {
+                return Ok(Step::Write(reached, change_to(row, entry)));
+            }
             Standing::Same if is_own => {
                 self.update(current, &entry).await?;
+                return Ok(Step::Done(reached));
+            }
+            Standing::Ahead if is_own => {
+                self.update_noncurrent().await?;
                 return Ok(Step::Done(reached));
             }
             Standing::Same | Standing::Ahead => return Ok(Step::Done(reached)),
@@ -100,6 +108,49 @@ impl RowTransfer<'_> {
         let shard = shard_of(bucket, &key, catalog.cluster().shards);
         let tombstone = queries::tombstone(catalog, Consistency::Stale, shard, bucket, key, id);
         Ok(tombstone.await?.is_some_and(|row| row.removal == Removal::Erased))
+    }
+
+    /// Whether this cluster wrote the destination's current version, and has since lost it in a restore or a rollback.
+    async fn is_lost(&self, current: Option<&RemoteObject>) -> Result<bool, CatalogError> {
+        let catalog = self.transfer.proposer.catalog();
+        let cluster = catalog.cluster();
+        let Some((id, modified)) = current.and_then(|object| object.origin) else {
+            return Ok(false);
+        };
+        // A version of another region may still be on its way here.
+        if !id.is_written_by(cluster.cluster, modified) {
+            return Ok(false);
+        }
+
+        // Several buckets may replicate to one destination.
+        let WriteOrder { link, leader, .. } = &self.transfer.order;
+        let mut links =
+            queries::links(catalog, Consistency::Stale, leader.shard, None).await?.links;
+        links.retain(|progress| progress.link.id == *link);
+
+        for progress in links {
+            if self.is_known(progress.link.bucket, id).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether a bucket has this version of the key, or remembers its removal.
+    async fn is_known(&self, bucket: BucketId, id: VersionId) -> Result<bool, CatalogError> {
+        let catalog = self.transfer.proposer.catalog();
+        let key = &self.parcel.row.key;
+        let fresh = Consistency::Linearizable;
+
+        let selector = Some(VersionSelector::Id(id));
+        let version = queries::version_without_parts(catalog, fresh, bucket, key.clone(), selector);
+        if version.await?.is_some() {
+            return Ok(true);
+        }
+
+        let shard = shard_of(bucket, key, catalog.cluster().shards);
+        let tombstone = queries::tombstone(catalog, fresh, shard, bucket, key.clone(), id);
+        Ok(tombstone.await?.is_some())
     }
 
     fn search(&self) -> Search<'_> {
