@@ -207,7 +207,8 @@ fn next_steps(
     // This comes last, because it lets a load balancer send clients to a restored site.
     add_if(
         restored.has_remotes,
-        "Replication to other regions is paused: run `vaultaire replication remote resume NAME` for each.",
+        "Replication to other regions is paused: run `vaultaire replication remote resume NAME` for each. \
+         At a third-party S3 service, that makes writes after the restored time noncurrent, so first copy back those that you need.",
     );
     steps
 }
