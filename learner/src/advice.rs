@@ -35,8 +35,8 @@ pub mod tariff;
 pub mod tree;
 pub mod unread;
 pub mod usage;
+pub mod warnings;
 mod cluster_actions;
-mod warnings;
 
 #[cfg(test)]
 mod tests;
@@ -365,9 +365,9 @@ impl Advice {
 
     /// A message about the storage class that is assumed, if the input does not state it.
     pub fn assumed_classes(&self) -> Option<String> {
-        let is_untold = self.known_classes == 0
-            && self.change.present.rules.is_empty()
-            && self.rules_provider.is_some();
+        let mut rules = self.change.present.rules.iter();
+        let is_untold = self.lacks_classes() && rules.all(|rule| rule.tiers().next().is_none());
+
         is_untold.then(|| {
             format!(
                 "the inputs have no storage classes, so all objects are assumed to be in {}",

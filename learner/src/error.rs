@@ -190,8 +190,6 @@ pub enum Error {
     AllHeldOut { class: &'static str },
     #[error("this is not a lifecycle configuration ({why}); write one with `{command}`")]
     Lifecycle { why: String, command: String },
-    #[error("{book} has the prices of {provider}, which moves no objects by lifecycle rules")]
-    NoRules { book: String, provider: String },
     #[error(
         "--lifecycle is the configuration of one bucket, and the log or the inventory has {buckets}: give only the inputs of that bucket, or a file with a configuration under each bucket name"
     )]

@@ -11,6 +11,7 @@
 //! features     the rules of each way of staying   growth   the cost if the data keeps growing
 //! destination  a version -> its use of own disks and of another provider
 //! next_year    a noncurrent version -> its cost after the log
+//! scenarios    a log -> the futures that cost much less than its average
 //! ```
 
 pub mod assumptions;
@@ -20,6 +21,7 @@ mod occupancy;
 mod features;
 mod growth;
 mod next_year;
+mod scenarios;
 mod quantities;
 mod destination;
 mod workload;
@@ -105,6 +107,7 @@ impl Hosting {
             staying_floor_nanousd,
             cached_floor_nanousd: None,
             growing: None,
+            scenarios: &workload.scenarios,
             nat_gateway_month_nanousd: estimator.nat_gateway_month(),
             is_log_too_short: workload.days < MOVE_DAYS_MIN,
         };

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use crate::advice::besides::{Beside, BesideKind};
 use crate::advice::noncurrent::NoncurrentVersions;
+use crate::advice::warnings::uncertainty_in_words;
 use crate::advice::{Advice, Logged};
 use crate::lifecycle::change::UPLOAD_DAYS;
 use crate::lifecycle::commands::quoted;
@@ -149,7 +150,9 @@ impl Writer<'_> {
                 days(logged_days)
             );
         }
-        details.extend(advice.uncertainty_in_words().map(|sentence| format!(" {sentence}")));
+        details.extend(
+            uncertainty_in_words(&advice.uncertainties).map(|sentence| format!(" {sentence}")),
+        );
         if advice.logged.is_some() && advice.log.reads == 0 {
             details += " With reads, the rules may cost more than they save.";
         }

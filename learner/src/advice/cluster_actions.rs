@@ -8,6 +8,7 @@ use crate::advice::actions::{
     Action, ActionKind, BUCKETS_MAX, PRESENT_PATH, SAVING_MIN_NANOUSD, WORTHWHILE_PART, Writer,
 };
 use crate::advice::plan::Bucket;
+use crate::advice::warnings::uncertainty_in_words;
 use crate::advice::{Advice, compact};
 use crate::guard;
 use crate::lifecycle::commands::quoted;
@@ -76,7 +77,9 @@ impl Advice {
             },
             money(figures.budget_nanousd.values().sum()),
         );
-        details.extend(self.uncertainty_in_words().map(|sentence| format!(" {sentence}")));
+        details.extend(
+            uncertainty_in_words(&self.uncertainties).map(|sentence| format!(" {sentence}")),
+        );
 
         let live = |(bucket, budget): (&String, &i128)| {
             format!(

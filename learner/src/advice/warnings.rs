@@ -11,6 +11,9 @@ const SURCHARGE_WARNING_PART: i128 = 20;
 /// Fewer accesses than this part of the log may be left out without making a saving uncertain.
 const LEFT_OUT_PART: u64 = 100;
 
+/// The calculated cost may exceed the actual bill by this part without making a saving uncertain.
+const BILL_EXCESS_PART: i128 = 4;
+
 impl Advice {
     /// Warnings about the reliability of the figures. Empty: there are none.
     pub fn warnings(&self) -> Vec<String> {
@@ -32,9 +35,12 @@ impl Advice {
                 class.objects, class.name, self.book, class.priced_as
             ));
         }
-        if let Some(listing) = self.other_provider() {
+        if let Some(provider) = self.other_provider() {
+            let is_of_inventory = self.log.inventory.provider.as_deref() == Some(provider);
+            let input = if is_of_inventory { "inventory" } else { "log" };
+
             warnings.push(format!(
-                "the inventory is from {listing}, and the prices and rules are those of {}: `vaultaire costs prices show` lists the books for --prices",
+                "the {input} is from {provider}, and the prices and rules are those of {}: `vaultaire costs prices show` lists the books for --prices",
                 self.provider
             ));
         }
@@ -94,12 +100,17 @@ impl Advice {
 
         let checks = [
             (
+                self.lacks_classes(),
+                "no inventory shows whether objects are already in colder storage classes",
+            ),
+            (self.exceeds_actual_bill(), "the actual bill is much lower than the calculated cost"),
+            (
                 !self.unpriced_classes.is_empty(),
                 "the price book lacks a storage class of the inventory",
             ),
             (
                 self.other_provider().is_some(),
-                "the inventory is from another provider than the prices",
+                "the inputs are from another provider than the prices",
             ),
             (
                 rules.any(|rule| !rule.unpriced.is_empty()),
@@ -135,13 +146,14 @@ impl Advice {
         checks.into_iter().filter(|(applies, _)| *applies).map(|(_, why)| why.to_owned()).collect()
     }
 
-    /// A sentence to follow any saving. None: nothing is uncertain.
-    pub fn uncertainty_in_words(&self) -> Option<String> {
-        (!self.uncertainties.is_empty()).then(|| {
-            format!(
-                "The saving may be lower, or none, because {}.",
-                self.uncertainties.join("; and because ")
-            )
+    /// Objects may have been uploaded to a colder class, which no rule or log shows.
+    pub(super) fn lacks_classes(&self) -> bool {
+        self.known_classes == 0 && self.rules_provider.is_some()
+    }
+
+    fn exceeds_actual_bill(&self) -> bool {
+        self.bill.as_ref().is_some_and(|bill| {
+            (bill.computed_nanousd - bill.billed_nanousd) * BILL_EXCESS_PART > bill.billed_nanousd
         })
     }
 
@@ -153,10 +165,10 @@ impl Advice {
         (is_notable && self.rules_provider.is_some()).then_some(surcharge)
     }
 
-    /// The provider of the inventory, if the prices are another's.
+    /// The provider of the inventory or the log, if the prices are another's.
     fn other_provider(&self) -> Option<&str> {
-        let name = self.log.inventory.provider.as_deref()?;
-        (name != self.provider && self.rules_provider.is_some()).then_some(name)
+        let mut names = self.log.inventory.provider.as_deref().into_iter().chain(self.log.provider);
+        names.find(|name| *name != self.provider && self.rules_provider.is_some())
     }
 
     /// Whether objects are in colder classes although no rule moves them, and the rules file is silent on Autoclass.
@@ -173,4 +185,10 @@ impl Advice {
             && present.is_given
             && self.change.buckets.iter().any(is_unexplained)
     }
+}
+
+/// A sentence to follow a saving. None: there is no reason to doubt it.
+pub fn uncertainty_in_words(reasons: &[String]) -> Option<String> {
+    let because = reasons.join("; and because ");
+    (!reasons.is_empty()).then(|| format!("The saving may be lower, or none, because {because}."))
 }

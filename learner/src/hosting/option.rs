@@ -60,6 +60,8 @@ pub struct HostingOption {
     pub needs_vaultaire: bool,
     /// Why the option is never recommended. The text continues "because".
     pub objection: Option<String>,
+    /// Why its saving is only an upper bound. Each text continues "because".
+    pub uncertainties: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -155,6 +157,7 @@ impl HostingOption {
             survives: survives.to_owned(),
             needs_vaultaire,
             objection: None,
+            uncertainties: Vec::new(),
         }
     }
 

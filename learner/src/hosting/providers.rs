@@ -6,6 +6,7 @@ use vaultaire_proto::prices::free::{FreeAmount, Period};
 use vaultaire_proto::prices::{Book, books};
 
 use crate::error::Error;
+use crate::provider::Provider;
 
 /// The egress destination that every compared book must have.
 pub const INTERNET: &str = "internet";
@@ -61,6 +62,22 @@ pub fn free_egress_times_stored(book: &Book) -> u64 {
 /// The provider may limit an account that sends more than this many times its stored bytes in a month.
 pub fn egress_times_stored_max(book: &Book) -> Option<u64> {
     (book.provider == WASABI).then_some(1)
+}
+
+/// How a provider treats replaced and deleted objects, if that differs from an unversioned bucket at Amazon.
+pub fn retention_advice(book: &Book) -> Option<&'static str> {
+    match book.provider.as_str() {
+        "Backblaze B2" => Some(
+            "B2 keeps and bills every replaced or deleted object until a lifecycle rule deletes it. In \
+             the lifecycle settings of each bucket, select \"Keep only the last version of the file\", or, \
+             for a versioned bucket, the days to keep prior versions.",
+        ),
+        "Cloudflare R2" => Some("R2 has no versioning, so replaced and deleted objects cannot be recovered there."),
+        _ => matches!(Provider::of(book), Some(Provider::Azure | Provider::Google)).then_some(
+            "Soft delete may be enabled by default, and then bills replaced and deleted objects for its \
+             retention time. The estimate does not include that.",
+        ),
+    }
 }
 
 /// An account pays for at least this much storage.

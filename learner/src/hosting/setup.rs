@@ -10,6 +10,7 @@ mod provider;
 
 use std::collections::BTreeMap;
 
+use crate::advice::warnings::uncertainty_in_words;
 use crate::hosting::option::{HostingOption, Kind};
 use crate::hosting::{Inputs, providers};
 use crate::text::dollars;
@@ -41,7 +42,7 @@ pub fn files(inputs: Inputs<'_>, option: &HostingOption, prices: &str) -> BTreeM
             setup.enable_feature(*feature);
             setup.cache(*node_bytes);
         }
-        Kind::Provider => setup.change_provider(&option.description),
+        Kind::Provider => setup.change_provider(option),
         Kind::OwnDisks { peak_bytes } => setup.own_disks(*peak_bytes),
         Kind::OwnDisksAndCloud { peak_bytes, after_days, cloud, is_egress_free } => {
             let list_price = providers::internet_price(&cloud.book).ok();
@@ -80,7 +81,7 @@ impl Setup<'_> {
         ));
 
         let uncertainty =
-            self.inputs.advice.uncertainty_in_words().filter(|_| !self.steps.is_empty());
+            uncertainty_in_words(&option.uncertainties).filter(|_| !self.steps.is_empty());
         text.extend(uncertainty.as_deref().map(comment));
 
         for (index, step) in self.steps.iter().enumerate() {

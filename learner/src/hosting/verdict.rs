@@ -4,9 +4,11 @@
 
 use crate::advice::Advice;
 use crate::advice::actions::{ActionKind, SAVING_MIN_NANOUSD};
+use crate::advice::warnings::uncertainty_in_words;
 use crate::hosting::assumptions::Assumptions;
 use crate::hosting::option::{self, Feature, HostingOption, Kind};
 use crate::hosting::providers::NAT_GATEWAY_GB;
+use crate::hosting::scenarios::{NOTABLE_SHARE, Scenario};
 use crate::text::{dollars, share, size};
 
 /// A smaller difference is within the error of the estimates.
@@ -22,6 +24,7 @@ pub struct Judge<'a> {
     pub cached_floor_nanousd: Option<i128>,
     /// None: the data does not grow.
     pub growing: Option<GrowingStay>,
+    pub scenarios: &'a [Scenario],
     pub nat_gateway_month_nanousd: i128,
     /// Whether the log is too short to justify a move or a cluster.
     pub is_log_too_short: bool,
@@ -52,8 +55,10 @@ impl Judge<'_> {
     pub fn rank(&self, options: &mut [HostingOption]) {
         let current_month = options[0].month_nanousd;
         let staying_month = self.cheapest_staying(options).month_nanousd;
+        let stay = options[0].clone();
 
         for option in &mut *options {
+            option.uncertainties = self.uncertainties(&stay, option);
             option.saving_nanousd = current_month - option.month_nanousd;
             option.payback_months = option.payback_against(current_month);
             option.payback_against_staying_months = option.payback_against(staying_month);
@@ -135,13 +140,14 @@ impl Judge<'_> {
 
     pub fn explain(&self, options: &[HostingOption], recommended: &HostingOption) -> Vec<String> {
         let stay = &options[0];
+        let uncertainties = &recommended.uncertainties;
         let mut sentences =
             vec![format!("Recommended: {} ({}).", recommended.name, recommended.description)];
 
         if recommended.saving_nanousd >= SAVING_MIN_NANOUSD {
             sentences.push(format!(
                 "It saves {}{} a month, or {} of the current cost.",
-                if self.advice.uncertainties.is_empty() { "" } else { "up to " },
+                if uncertainties.is_empty() { "" } else { "up to " },
                 dollars(recommended.saving_nanousd),
                 share(recommended.saving_nanousd, stay.month_nanousd)
             ));
@@ -150,9 +156,7 @@ impl Judge<'_> {
             sentences.push(later.to_owned());
         }
 
-        if recommended.kind != stay.kind {
-            sentences.extend(self.advice.uncertainty_in_words());
-        }
+        sentences.extend(uncertainty_in_words(uncertainties));
 
         if recommended.costs.exit_fee_nanousd >= SAVING_MIN_NANOUSD {
             sentences.push(format!(
@@ -175,7 +179,56 @@ impl Judge<'_> {
         sentences.extend(self.about_cluster(options, recommended));
         sentences.extend(self.about_floor(options, recommended));
         sentences.extend(self.about_growth(options, recommended));
+        sentences.extend(self.about_scenario(options, recommended));
         sentences
+    }
+
+    /// Why an option may save much less than the table shows. Each text continues "because".
+    fn uncertainties(&self, stay: &HostingOption, option: &HostingOption) -> Vec<String> {
+        if option.kind == stay.kind {
+            return Vec::new();
+        }
+
+        let logged_saving = stay.month_nanousd - option.month_nanousd;
+        let lowering = self.scenarios.iter().filter(|scenario| {
+            let saving = scenario.month_nanousd(stay) - scenario.month_nanousd(option);
+            logged_saving > 0 && (saving as f64) < logged_saving as f64 * NOTABLE_SHARE
+        });
+
+        let reasons = lowering.map(|scenario| scenario.reason.clone());
+        reasons.chain(self.advice.uncertainties.iter().cloned()).collect()
+    }
+
+    /// Explains why an option that is cheaper in the table has lost in a scenario.
+    fn about_scenario(
+        &self,
+        options: &[HostingOption],
+        recommended: &HostingOption,
+    ) -> Option<String> {
+        let months = self.assumptions.months;
+        let cheapest = self.cheapest(options, |_| true)?;
+        let scenario = self.losing_scenario(cheapest, recommended)?;
+
+        Some(format!(
+            "The ranking uses the averages of the log, but {}. Over {months} months, {} may therefore \
+             cost about {}, and {} about {}.",
+            scenario.reason,
+            recommended.name,
+            dollars(scenario.total_nanousd(recommended, months)),
+            cheapest.name,
+            dollars(scenario.total_nanousd(cheapest, months))
+        ))
+    }
+
+    fn losing_scenario(
+        &self,
+        option: &HostingOption,
+        simpler: &HostingOption,
+    ) -> Option<&Scenario> {
+        let months = self.assumptions.months;
+        self.scenarios.iter().find(|scenario| {
+            scenario.total_nanousd(option, months) > scenario.total_nanousd(simpler, months)
+        })
     }
 
     /// None: no client is inside the provider's network.
@@ -350,6 +403,7 @@ impl Judge<'_> {
         let growing_total = option.growing_total_nanousd(months);
 
         !self.is_log_too_short
+            && self.losing_scenario(option, simpler).is_none()
             && growing.is_none_or(|staying| growing_total <= staying.total_nanousd)
             && cached_floor.is_none_or(is_near)
             && is_clearly_below(simpler.total_nanousd(months))

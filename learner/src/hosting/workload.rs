@@ -17,6 +17,7 @@ use crate::hosting::next_year::{self, NextYear};
 use crate::hosting::occupancy::Occupancy;
 use crate::hosting::option::Feature;
 use crate::hosting::quantities::{HOUR_S, Quantities, Remaining, Spans, byte_seconds, parts};
+use crate::hosting::scenarios::{Scenario, Trends};
 use crate::hosting::{Inputs, features};
 use crate::lifecycle::{Lifecycle, due_s};
 use crate::objects::history::{Life, Window};
@@ -48,6 +49,7 @@ pub struct Workload<'a> {
     pub occupancy: Occupancy,
     pub remaining: Remaining,
     pub growth: Growth,
+    pub scenarios: Vec<Scenario>,
     pub destinations: Vec<(Destination<'a>, Split)>,
 }
 
@@ -81,6 +83,7 @@ struct Sums<'a> {
     occupancy: Occupancy,
     remaining: Remaining,
     growth: Growth,
+    trends: Trends,
     splits: Vec<Split>,
     /// From the start of the window to its last read.
     has_reads_by_hour: Vec<bool>,
@@ -94,6 +97,7 @@ struct Scan<'a> {
     moved_rules: Vec<Lifecycle>,
     /// How long backups retain deleted data.
     retention_s: u64,
+    months: u32,
     horizon: Horizon,
     next_year: NextYear<'a>,
     destinations: &'a [Destination<'a>],
@@ -118,6 +122,7 @@ impl<'a> Workload<'a> {
             feature_rules: feature_rules.collect::<Result<_, _>>()?,
             moved_rules: buckets.map(|bucket| features::with_expiration(inputs, bucket)).collect(),
             retention_s: u64::from(assumptions.backup_days) * DAY_S,
+            months: assumptions.months,
             horizon: Horizon::new(window, assumptions.months),
             next_year: NextYear::after(window, book),
             destinations: &destinations,
@@ -147,10 +152,12 @@ impl<'a> Workload<'a> {
             });
         }
 
+        let spans = Spans::new(window, log.last_s, &sums.has_reads_by_hour);
         Ok(Self {
             window,
             days: window.days(),
-            spans: Spans::new(window, log.last_s, &sums.has_reads_by_hour),
+            spans,
+            scenarios: sums.trends.scenarios(sums.all.stored_bytes(spans)),
             features,
             settled_month_nanousd: settled_months.into_iter().min(),
             with_expiration: Bill::of(&sums.with_expiration, &log.names)?.by_kind,
@@ -202,6 +209,7 @@ impl<'a> Scan<'a> {
             occupancy: Occupancy::default(),
             remaining: Remaining::default(),
             growth: Growth::default(),
+            trends: Trends::new(survey.window, self.months),
             splits: vec![Split::default(); self.destinations.len()],
             has_reads_by_hour: Vec::new(),
         }
@@ -244,6 +252,7 @@ impl<'a> Scan<'a> {
         sums.all.add_requests(life, life.from_s, window);
         sums.all.byte_seconds += byte_seconds(life.size_bytes, life.from_s, life.until_s);
         sums.growth.add(moved, window);
+        sums.trends.add(moved);
         if life.has_ended {
             sums.deleted_bytes += u128::from(life.size_bytes);
         }
@@ -383,6 +392,7 @@ impl Sums<'_> {
         self.occupancy.merge(&other.occupancy);
         self.remaining.merge(other.remaining);
         self.growth.merge(other.growth);
+        self.trends.merge(&other.trends);
 
         for (hour, has_reads) in other.has_reads_by_hour.into_iter().enumerate() {
             if has_reads {

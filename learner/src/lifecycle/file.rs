@@ -89,9 +89,8 @@ impl LifecycleFile {
     }
 
     pub fn parse(text: &str, book: &Book) -> Result<Self, Error> {
-        let no_rules =
-            || Error::NoRules { book: book.name.clone(), provider: book.provider.clone() };
-        let provider = Provider::of(book).ok_or_else(no_rules)?;
+        // Other stores, such as MinIO, have Amazon's rules, and those expire objects there too.
+        let provider = Provider::of(book).unwrap_or(Provider::Amazon);
         let refused =
             |why: String| Error::Lifecycle { why, command: provider.fetch_command("BUCKET") };
         let mut read = Self { is_given: true, ..Self::default() };

@@ -12,6 +12,7 @@ use crate::logs::minio::AuditRecord;
 use crate::logs::read_options::LogDialect;
 use crate::logs::tables::Header;
 use crate::logs::{csv, google, json, s3};
+use crate::provider::Provider;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Format {
@@ -69,6 +70,17 @@ impl Format {
         }
     }
 
+    /// Other services also write Amazon's server access logs.
+    fn provider(&self) -> Option<&'static str> {
+        match self {
+            Self::Table(_) | Self::ServerLog => None,
+            Self::CloudWatch | Self::CloudTrail => Some(Provider::Amazon.name()),
+            Self::Google(_) => Some(Provider::Google.name()),
+            Self::Azure => Some(Provider::Azure.name()),
+            Self::Minio => Some("MinIO"),
+        }
+    }
+
     pub fn dialect(&self) -> LogDialect {
         match self {
             Self::Table(_) => LogDialect::Contract,
@@ -89,6 +101,7 @@ impl Format {
         report: &mut dyn FnMut(),
     ) -> Result<(), Error> {
         log.has_optional_reads |= matches!(self, Self::CloudTrail | Self::Azure);
+        log.stats.provider = log.stats.provider.or(self.provider());
 
         match self {
             Self::Table(header) => csv::read_into(file, header, log, report),

@@ -79,11 +79,19 @@ struct RequestHeader {
 
 /// Calls that neither read, write nor delete an object, in order.
 const CALLS_WITHOUT_EFFECT: &str = "\
-    AbortMultipartUpload DeleteBucket DeleteObjectTagging GetBucketLocation GetBucketVersioning \
+    AbortMultipartUpload DeleteObjectTagging \
     GetObjectACL GetObjectAttributes GetObjectLegalHold GetObjectRetention GetObjectTagging \
     HeadBucket HeadObject ListBuckets ListMultipartUploads ListObjectParts ListObjectVersions \
-    ListObjectsV1 ListObjectsV2 NewMultipartUpload PutBucket PutObjectLegalHold PutObjectPart \
+    ListObjectsV1 ListObjectsV2 NewMultipartUpload PutObjectLegalHold PutObjectPart \
     PutObjectRetention PutObjectTagging";
+
+/// The same for whole families of calls: those for the settings of a bucket, and those for keys.
+const PREFIXES_WITHOUT_EFFECT: [&str; 4] = ["GetBucket", "PutBucket", "DeleteBucket", "KMS"];
+
+fn is_without_effect(call: &str) -> bool {
+    CALLS_WITHOUT_EFFECT.split(' ').any(|known| known == call)
+        || PREFIXES_WITHOUT_EFFECT.iter().any(|prefix| call.starts_with(prefix))
+}
 
 impl AuditRecord {
     fn is_done(&self) -> bool {
@@ -138,7 +146,7 @@ impl LogRecord for AuditRecord {
         };
 
         match name {
-            name if CALLS_WITHOUT_EFFECT.split(' ').any(|known| known == name) => {
+            name if is_without_effect(name) => {
                 self.add_request(name, log);
                 log.count_ignored();
             }

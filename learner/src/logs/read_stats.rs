@@ -11,6 +11,9 @@ const UNKNOWN_PART: u64 = 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ReadStats {
+    /// None: the format of the log does not identify it.
+    #[serde(skip)]
+    pub provider: Option<&'static str>,
     pub lines: u64,
     /// Lines that are not valid accesses and were skipped.
     pub garbage: u64,

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::slice;
 
-use crate::hosting::option::Feature;
+use crate::hosting::option::{Feature, HostingOption};
 use crate::hosting::setup::Setup;
-use crate::hosting::{Inputs, features};
+use crate::hosting::{Inputs, features, providers};
 use crate::lifecycle::change::Change;
 use crate::lifecycle::commands::quoted;
 use crate::lifecycle::{Transition, json};
@@ -79,12 +79,23 @@ impl Setup<'_> {
         self.step(&instruction, Vec::new());
     }
 
-    pub(super) fn change_provider(&mut self, destination: &str) {
+    pub(super) fn change_provider(&mut self, destination: &HostingOption) {
         let instruction = format!(
-            "Open an account for {destination}. In rclone, configure the current provider as the \
-             remote `source` and the new one as `destination`."
+            "Open an account for {}. In rclone, configure the current provider as the remote `source` \
+             and the new one as `destination`.",
+            destination.description
         );
         self.step(&instruction, vec!["rclone config".to_owned()]);
+
+        let book = self.inputs.providers.iter().find(|book| book.name == destination.name);
+        let mut instruction =
+            "Create the buckets, and set your expiration rules on them. Without those \
+                               rules, the data grows and costs more than estimated. The age of an \
+                               object starts again when it is copied."
+                .to_owned();
+        instruction
+            .extend(book.and_then(providers::retention_advice).map(|advice| format!(" {advice}")));
+        self.step(&instruction, Vec::new());
 
         self.copy_with_rclone();
     }

@@ -1,5 +1,7 @@
 //! Tests that a saving is only an upper bound, wherever it is shown, if the inputs cannot prove it.
 
+use vaultaire_proto::prices::calendar::Date;
+
 use super::*;
 
 const TAGGED: &str = r#"{"Rules": [{"Status": "Enabled", "Filter": {"Tag": {"Key": "a", "Value": "b"}}, "Expiration": {"Days": 9}}]}"#;
@@ -14,6 +16,7 @@ fn an_unproven_saving_is_an_upper_bound_with_its_reason() {
         (idle_objects_in("STANDARD"), DATED, Some("rule cannot be priced")),
         (idle_objects_in("EXPRESS_ONEZONE"), "", Some("lacks a storage class")),
         (read(&unread(10 * TB, 365)), "", Some("no read at all")),
+        (idle_objects_in(""), "", Some("already in colder storage classes")),
     ];
 
     for (log, rules, reason) in cases {
@@ -33,4 +36,86 @@ fn an_unproven_saving_is_an_upper_bound_with_its_reason() {
             assert!(reason.is_none_or(|reason| text.contains(reason)), "{text}");
         }
     }
+}
+
+/// A backup of 1 TB is written daily until `last_day` of 200, is read once, and expires after 90 days.
+fn expiring_backups(last_day: u64) -> Hosting {
+    let rows = (1..90).map(|age| {
+        let written = Date::of_day(START_S / DAY_S - age);
+        format!("b,old/{age},{TB},{written}T00:00:00Z,STANDARD\n")
+    });
+    let inventory =
+        format!("Bucket,Key,Size,LastModifiedDate,StorageClass\n{}", String::from_iter(rows));
+
+    let writes = (0..=last_day).map(|day| {
+        let key = day.to_string();
+        line(day, &key, "PUT", TB) + &line(day + 1, &key, "GET", TB)
+    });
+    let reads = (0..=200).map(|day| line(day, "index", "GET", GIB));
+    let log = read_with_inventory(&String::from_iter(writes.chain(reads)), &inventory);
+
+    let rules = r#"{"Rules": [{"Status": "Enabled", "Expiration": {"Days": 90}}]}"#;
+    Simulation::with_rules(books::builtin(), log, rules).compare(&outside())
+}
+
+#[test]
+fn data_that_is_about_to_expire_does_not_justify_a_move() {
+    let steady = expiring_backups(200);
+    assert!(find(&steady, &steady.recommended).leaves_provider(), "{:?}", steady.verdict);
+    assert!(!steady.verdict.concat().contains("will fall"), "{:?}", steady.verdict);
+
+    let ended = expiring_backups(130);
+    let verdict = ended.verdict.join(" ");
+    assert!(!find(&ended, &ended.recommended).leaves_provider(), "{verdict}");
+    assert!(verdict.contains("It saves up to") && verdict.contains("will fall"), "{verdict}");
+}
+
+#[test]
+fn a_single_restore_does_not_justify_a_move() {
+    let compare = |restore_days: &[u64]| {
+        let rows = (0..60).map(|key| format!("b,{key},{TB},2023-01-01T00:00:00Z,GLACIER_IR\n"));
+        let inventory =
+            format!("Bucket,Key,Size,LastModifiedDate,StorageClass\n{}", String::from_iter(rows));
+
+        let restores = restore_days.iter().flat_map(|day| {
+            (0..30 / restore_days.len()).map(|key| line(*day, &key.to_string(), "GET", TB))
+        });
+        let ends = [0, 100].map(|day| line(day, "index", "GET", 1));
+        let log = read_with_inventory(&String::from_iter(restores.chain(ends)), &inventory);
+
+        Simulation::with_rules(books::builtin(), log, "").compare(&outside())
+    };
+
+    let recurring = compare(&[20, 50, 80]);
+    assert!(find(&recurring, &recurring.recommended).leaves_provider(), "{:?}", recurring.verdict);
+
+    let once = compare(&[50]);
+    assert_eq!(once.recommended, option::STAY, "{:?}", once.verdict);
+    assert!(once.verdict.concat().contains("whether that recurs"), "{:?}", once.verdict);
+}
+
+#[test]
+fn the_steps_of_a_move_say_what_the_destination_keeps() {
+    let simulation = Simulation::new(&read_daily(TB));
+
+    for (name, expected) in [
+        ("backblaze-b2", "only the last version"),
+        ("cloudflare-r2", "no versioning"),
+        ("gcs-us-central1", "Soft delete"),
+    ] {
+        let steps = simulation.setup(&outside(), name)[setup::STEPS_FILE].replace("\n#", "");
+        assert!(steps.contains(expected), "{steps}");
+    }
+}
+
+#[test]
+fn the_expirations_of_another_s3_store_are_priced() {
+    let month = |rules: &str| {
+        let book = books::named("self-hosted").unwrap();
+        let simulation = Simulation::with_rules(book, read(&unread(TB, 100)), rules);
+        find(&simulation.compare(&outside()), option::STAY).month_nanousd as f64
+    };
+
+    let expiring = month(r#"{"Rules": [{"Status": "Enabled", "Expiration": {"Days": 50}}]}"#);
+    assert!((expiring / month("") - 0.5).abs() < 0.02);
 }

@@ -186,3 +186,15 @@ fn requests_for_what_belongs_to_an_object_are_no_accesses_of_it() {
         (vec![LoggedOperation::Put, LoggedOperation::Delete], 5)
     );
 }
+
+#[test]
+fn minio_calls_for_bucket_settings_are_not_unknown() {
+    let lines = ["GetObject", "GetBucketPolicy", "PutBucketLifecycle", "KMSListKeys", "Novel"].map(|name| {
+        let api = serde_json::json!({ "name": name, "bucket": "b", "object": "a", "statusCode": 200, "tx": 5 });
+        let record = serde_json::json!({ "deploymentid": "d", "time": "2025-01-01T00:00:00Z", "api": api, "requestID": name });
+        format!("{record}\n")
+    });
+
+    let stats = read(&Folder::new().file("log", lines.concat().as_bytes())).unwrap().stats;
+    assert_eq!((stats.ignored, stats.unknown, stats.provider), (3, 1, Some("MinIO")));
+}

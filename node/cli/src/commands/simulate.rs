@@ -320,7 +320,6 @@ fn to_cli_error(error: LearnerError) -> Error {
         | LearnerError::NoSuchOption { .. }
         | LearnerError::UnsuitableOption { .. }
         | LearnerError::ChargeFrom { .. }
-        | LearnerError::NoRules { .. }
         | LearnerError::TwoAccounts { .. }
         | LearnerError::RulesOfOne { .. } => Error::Usage(error.to_string()),
         other => Error::simulation(other),

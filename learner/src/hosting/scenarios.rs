@@ -1,0 +1,155 @@
+//! Finds the ways in which the months after a log may cost much less than its average. A move has an exit fee, so it
+//! must not lose in any of them.
+
+use std::collections::BTreeMap;
+
+use vaultaire_proto::prices::calendar::DAY_S;
+
+use crate::bill::stored::Replayed;
+use crate::hosting::charges::MONTH_DAYS;
+use crate::hosting::option::HostingOption;
+use crate::objects::history::Window;
+use crate::text::{days, size};
+
+/// Less than this share of an average or a saving is a notable drop.
+pub const NOTABLE_SHARE: f64 = 2.0 / 3.0;
+
+/// The recent writes are those of the last third of a log, but of at least this time, which has any monthly job.
+const RECENT_DAYS_MIN: u64 = 35;
+
+/// A burst takes at most this time, and a quarter of the log.
+const BURST_DAYS_MAX: u64 = 7;
+
+/// A future in which only a share of each cost of the log remains.
+#[derive(Clone, Debug)]
+pub struct Scenario {
+    storage_share: f64,
+    /// Of requests and egress.
+    traffic_share: f64,
+    /// The text continues "because".
+    pub reason: String,
+}
+
+/// The sums of one thread.
+#[derive(Clone, Debug)]
+pub struct Trends {
+    window: Window,
+    recent_from_s: u64,
+    ranking_s: u64,
+    /// What the versions that outlast the log will store during the months of the ranking.
+    remaining_byte_seconds: u128,
+    /// The same if each recent write recurred every second. A float would depend on the order of the threads.
+    recurring_byte_seconds: u128,
+    read_bytes_by_day: BTreeMap<u64, u128>,
+}
+
+impl Scenario {
+    /// The monthly cost of an option. Its servers cost the same in any case.
+    pub fn month_nanousd(&self, option: &HostingOption) -> i128 {
+        let costs = option.costs;
+        let storage = costs.storage_nanousd as f64 * self.storage_share;
+        let traffic = (costs.requests_nanousd + costs.egress_nanousd) as f64 * self.traffic_share;
+
+        (storage + traffic) as i128 + costs.servers_nanousd
+    }
+
+    pub fn total_nanousd(&self, option: &HostingOption, months: u32) -> i128 {
+        self.month_nanousd(option) * i128::from(months) + option.costs.exit_fee_nanousd
+    }
+}
+
+impl Trends {
+    pub fn new(window: Window, months: u32) -> Self {
+        let recent_days = (window.days() / 3).max(RECENT_DAYS_MIN);
+
+        Self {
+            window,
+            recent_from_s: window.until_s.saturating_sub(recent_days * DAY_S).max(window.from_s),
+            ranking_s: (f64::from(months) * MONTH_DAYS) as u64 * DAY_S,
+            remaining_byte_seconds: 0,
+            recurring_byte_seconds: 0,
+            read_bytes_by_day: BTreeMap::new(),
+        }
+    }
+
+    pub fn add(&mut self, version: &Replayed) {
+        let life = &version.life;
+        let bytes = u128::from(life.size_bytes);
+        let stored_from = |from_s: u64| {
+            let left_s = version.end_s.map_or(u64::MAX, |end_s| end_s.saturating_sub(from_s));
+            u128::from(left_s.min(self.ranking_s))
+        };
+
+        if !life.has_ended {
+            self.remaining_byte_seconds += bytes * stored_from(self.window.until_s);
+        }
+
+        if life.is_new && life.from_s >= self.recent_from_s {
+            // Later repetitions are stored for less of the ranking's time.
+            let lifetime_s = stored_from(life.from_s);
+            let squared_s = lifetime_s * (u128::from(self.ranking_s) - lifetime_s / 2);
+            self.recurring_byte_seconds =
+                self.recurring_byte_seconds.saturating_add(bytes.saturating_mul(squared_s));
+        }
+
+        for read in &life.reads {
+            *self.read_bytes_by_day.entry(read.at_s / DAY_S).or_default() += u128::from(read.bytes);
+        }
+    }
+
+    pub fn merge(&mut self, other: &Self) {
+        self.remaining_byte_seconds += other.remaining_byte_seconds;
+        self.recurring_byte_seconds =
+            self.recurring_byte_seconds.saturating_add(other.recurring_byte_seconds);
+
+        for (day, bytes) in &other.read_bytes_by_day {
+            *self.read_bytes_by_day.entry(*day).or_default() += bytes;
+        }
+    }
+
+    /// `stored_bytes` is the average of the log.
+    pub fn scenarios(&self, stored_bytes: f64) -> Vec<Scenario> {
+        self.shrinking(stored_bytes).into_iter().chain(self.without_burst()).collect()
+    }
+
+    /// The data expires or is deleted faster than the recent writes replace it.
+    fn shrinking(&self, stored_bytes: f64) -> Option<Scenario> {
+        let recent_s = self.window.until_s.saturating_sub(self.recent_from_s).max(1);
+        let recurring = self.recurring_byte_seconds as f64 / recent_s as f64;
+        let future_bytes = (self.remaining_byte_seconds as f64 + recurring) / self.ranking_s as f64;
+        let share = future_bytes / stored_bytes;
+
+        (share < NOTABLE_SHARE).then(|| Scenario {
+            storage_share: share,
+            traffic_share: share,
+            reason: format!(
+                "the stored data will fall from {} to an average of {} if writes continue as in the last {}",
+                size(stored_bytes as i128),
+                size(future_bytes as i128),
+                days(recent_s.div_ceil(DAY_S))
+            ),
+        })
+    }
+
+    /// Most bytes were read within a few days, as in a restore, and that does not recur.
+    fn without_burst(&self) -> Option<Scenario> {
+        let burst_days = (self.window.days() / 4).min(BURST_DAYS_MAX);
+        let by_day = &self.read_bytes_by_day;
+        let from_day =
+            |day: &u64| by_day.range(*day..day + burst_days).map(|(_, bytes)| bytes).sum::<u128>();
+
+        let all_bytes: u128 = by_day.values().sum();
+        let burst_bytes = by_day.keys().map(from_day).max()?;
+
+        (burst_bytes * 2 > all_bytes).then(|| Scenario {
+            storage_share: 1.0,
+            traffic_share: 1.0 - burst_bytes as f64 / all_bytes as f64,
+            reason: format!(
+                "{} of the {} that the log reads fall within {}, and only a longer log can show whether that recurs",
+                size(burst_bytes.cast_signed()),
+                size(all_bytes.cast_signed()),
+                days(burst_days)
+            ),
+        })
+    }
+}
