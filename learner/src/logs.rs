@@ -63,6 +63,7 @@ pub mod uploads;
 pub mod version_id;
 pub mod versions;
 pub mod locks;
+mod encryption;
 
 #[cfg(test)]
 mod tests;

@@ -163,9 +163,13 @@ impl Writer<'_> {
         if !advice.rules.is_empty() && !advice.dropped_rules.is_empty() {
             details += &format!(" The moves of {} end.", advice.dropped_rules.join(", "));
         }
+
+        // Without a log, the low end of the range is an example and no forecast.
+        let has_wide_range =
+            advice.logged.is_some() && month.saving_low_nanousd * 2 < month.saving_nanousd;
         Some(Action {
             commands: self.set_rules(None),
-            is_at_most: short_days.is_some() || !advice.uncertainties.is_empty(),
+            is_at_most: has_wide_range || short_days.is_some() || !advice.uncertainties.is_empty(),
             ..Action::new(ActionKind::Rules, title, month.saving_nanousd, details)
         })
     }

@@ -298,8 +298,9 @@ impl Replay<'_> {
             replayed.end_s = Some(end_s);
         }
 
-        let due = self.due_steps(version, rules);
-        if due != self.due_steps(version, &self.present.rules[version.bucket as usize]) {
+        let since_s = replayed.life.from_s;
+        let due = self.due_steps(version, rules, since_s);
+        if due != self.due_steps(version, &self.present.rules[version.bucket as usize], since_s) {
             let steps = &mut replayed.itinerary.steps;
             steps.retain(|step| step.at_s < replayed.life.from_s);
             steps.extend(steps_from_start(self.book, &replayed.life, due));
@@ -317,14 +318,23 @@ impl Replay<'_> {
         is_earlier.then_some(end_s)
     }
 
-    /// When each transition of a version is due under some rules, also after the window.
-    pub fn due_steps(&self, version: &StoredVersion<'_>, rules: &Lifecycle) -> Vec<TierStep> {
+    /// When each transition of a version is due under rules that take effect at `since_s`, also after the window.
+    pub fn due_steps(
+        &self,
+        version: &StoredVersion<'_>,
+        rules: &Lifecycle,
+        since_s: u64,
+    ) -> Vec<TierStep> {
         let Life { size_bytes, created_s, .. } = *version.life;
 
         match version.noncurrent {
-            Some(noncurrent) => {
-                rules.version_steps(self.book, version.key, size_bytes, noncurrent.times)
-            }
+            Some(noncurrent) => rules.version_steps_since(
+                self.book,
+                version.key,
+                size_bytes,
+                noncurrent.times,
+                since_s,
+            ),
             None => rules.due_steps(self.book, version.key, size_bytes, created_s),
         }
     }

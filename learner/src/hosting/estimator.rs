@@ -226,6 +226,12 @@ impl<'a> Estimator<'a> {
         let Kind::Feature(feature) = base.kind else {
             unreachable!("a cache is compared only in front of the current provider");
         };
+        let uncacheable_share = log.stats.inventory.encryption.uncacheable_share();
+        let uncertainty = uncacheable_share.is_none().then(|| {
+            "no inventory shows whether objects are encrypted with KMS or a customer's key, which bypass the cache".to_owned()
+        });
+        let bypassing = uncacheable_share.unwrap_or(0.0);
+
         let options = caches.iter().map(|cache| {
             let total_bytes = i128::from(cache.node_bytes) * i128::from(assumptions.servers);
             let description =
@@ -234,7 +240,9 @@ impl<'a> Estimator<'a> {
 
             // Only clients outside use the cache. They may cause every miss of the whole log.
             let outside_bytes = self.workload.all.read_bytes() * assumptions.outside_share();
-            let fetched_bytes = self.monthly(outside_bytes.min(cache.missed_bytes as f64));
+            let missed_bytes = outside_bytes.min(cache.missed_bytes as f64);
+            let fetched_bytes =
+                self.monthly(missed_bytes + (outside_bytes - missed_bytes) * bypassing);
             let from_provider = month_egress(book, fetched_bytes).min(self.outside_egress());
             let egress = from_provider + self.inside_egress() + self.bandwidth(outside_bytes);
 
@@ -245,7 +253,10 @@ impl<'a> Estimator<'a> {
                 servers_nanousd: assumptions.cluster_month_nanousd(),
                 ..base.costs
             };
-            HostingOption::new(option::CACHE, description, kind, costs)
+            HostingOption {
+                uncertainties: Vec::from_iter(uncertainty.clone()),
+                ..HostingOption::new(option::CACHE, description, kind, costs)
+            }
         });
 
         let cheapest = options.min_by_key(|option| option.month_nanousd);

@@ -100,7 +100,8 @@ pub fn about_options(inputs: Inputs<'_>, options: &[HostingOption]) -> Vec<Strin
         notes.push(format!("{} is compared only if --policies includes guarded.", option::TIERING));
     }
 
-    if assumptions.outside_percent > 0 {
+    let uncacheable_share = log.stats.inventory.encryption.uncacheable_share();
+    if assumptions.outside_percent > 0 && uncacheable_share != Some(0.0) {
         let bypassed =
             "The cache saves nothing on objects that are encrypted with KMS or a customer's key.";
         notes.push(bypassed.to_owned());

@@ -58,7 +58,7 @@ impl Judge<'_> {
         let stay = options[0].clone();
 
         for option in &mut *options {
-            option.uncertainties = self.uncertainties(&stay, option);
+            option.uncertainties.extend(self.uncertainties(&stay, option));
             option.saving_nanousd = current_month - option.month_nanousd;
             option.payback_months = option.payback_against(current_month);
             option.payback_against_staying_months = option.payback_against(staying_month);

@@ -227,14 +227,15 @@ impl<'a> Scan<'a> {
         for (rules, own) in self.feature_rules.iter().zip(&mut sums.features) {
             let Some(replayed) = replay.under(version, &rules[bucket]) else { continue };
             let life = &replayed.life;
-            let due = || replay.due_steps(version, &rules[bucket]);
+            let due = |since_s| replay.due_steps(version, &rules[bucket], since_s);
             self.charge(&cards, life, &replayed.itinerary, &mut own.ledger);
 
             if is_lasting {
-                own.weighted_price += self.horizon.weighted_price(self.survey.book, life, due());
+                own.weighted_price +=
+                    self.horizon.weighted_price(self.survey.book, life, due(life.from_s));
             }
             if is_noncurrent && !life.has_ended {
-                own.next_year += self.next_year.cost(&replayed, due(), &cards);
+                own.next_year += self.next_year.cost(&replayed, due(life.until_s), &cards);
             }
         }
 

@@ -59,7 +59,7 @@ impl Provider {
     pub fn inventory_command(self, bucket: &str) -> String {
         match self {
             Self::Amazon => format!(
-                r#"aws s3api put-bucket-inventory-configuration --bucket {} --id daily --inventory-configuration '{{"Id":"daily","IsEnabled":true,"IncludedObjectVersions":"All","Schedule":{{"Frequency":"Daily"}},"OptionalFields":["Size","LastModifiedDate","StorageClass","ObjectLockRetainUntilDate","ObjectLockLegalHoldStatus"],"Destination":{{"S3BucketDestination":{{"Bucket":"arn:aws:s3:::LISTS","Format":"Parquet"}}}}}}'"#,
+                r#"aws s3api put-bucket-inventory-configuration --bucket {} --id daily --inventory-configuration '{{"Id":"daily","IsEnabled":true,"IncludedObjectVersions":"All","Schedule":{{"Frequency":"Daily"}},"OptionalFields":["Size","LastModifiedDate","StorageClass","EncryptionStatus","ObjectLockRetainUntilDate","ObjectLockLegalHoldStatus"],"Destination":{{"S3BucketDestination":{{"Bucket":"arn:aws:s3:::LISTS","Format":"Parquet"}}}}}}'"#,
                 quoted(bucket)
             ),
             Self::Azure => format!(

@@ -73,8 +73,21 @@ impl Lifecycle {
         size_bytes: u64,
         times: VersionTimes<'_>,
     ) -> Vec<TierStep> {
+        self.version_steps_since(book, key, size_bytes, times, 0)
+    }
+
+    /// The same if the rules take effect at `since_s`. An overdue transition of current versions then misses a version
+    /// that is noncurrent by the next midnight.
+    pub fn version_steps_since(
+        &self,
+        book: &Book,
+        key: &str,
+        size_bytes: u64,
+        times: VersionTimes<'_>,
+        since_s: u64,
+    ) -> Vec<TierStep> {
         let mut steps = self.due_steps(book, key, size_bytes, times.created_s);
-        steps.retain(|step| step.at_s < times.noncurrent_s);
+        steps.retain(|step| step.at_s.max(end_of_day(since_s)) < times.noncurrent_s);
 
         for noncurrent in self.noncurrent_rules(key, size_bytes) {
             let transitions =

@@ -7,6 +7,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::error::Error;
 use crate::logs::Names;
+use crate::logs::encryption::EncryptedBytes;
 use crate::logs::locks::LockedBytes;
 use crate::logs::reasons::SkipReasons;
 use crate::provider::Provider;
@@ -45,6 +46,8 @@ pub struct InventoryStats {
     pub noncurrent_classes: BTreeMap<String, u64>,
     #[serde(skip)]
     pub locked: LockedBytes,
+    #[serde(skip)]
+    pub encryption: EncryptedBytes,
     /// Whether a folder has inventories that were not read, because it also has newer ones.
     #[serde(skip)]
     pub has_older_manifests: bool,

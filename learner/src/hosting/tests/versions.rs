@@ -474,3 +474,24 @@ fn the_access_tier_of_a_current_object_corrects_a_short_log() {
         assert_near(storage(&hosting, option::STAY), TB_GIB * price, days);
     }
 }
+
+#[test]
+fn a_new_rule_for_current_objects_leaves_noncurrent_versions_where_they_are() {
+    let mut versions = old_versions("STANDARD", "");
+    versions.push(Version {
+        key: "current".to_owned(),
+        size_bytes: TB,
+        written: -600.0,
+        ..Version::default()
+    });
+
+    let simulation = simulate(&versions, &Inputs::of_days(200), &[]);
+    let rules = simulation.advice.rules_json().unwrap();
+    assert!(rules.contains("\"Transitions") && !rules.contains("Noncurrent"), "{rules}");
+
+    // Only two of the 202 versions are current.
+    let hosting = simulation.compare(&outside());
+    let saving = storage(&hosting, option::STAY) - storage(&hosting, option::LIFECYCLE_RULES);
+    assert!(saving > 0.0 && saving < 2.0 * TB_GIB * 0.023, "{saving}");
+    assert_eq!(find(&hosting, option::LIFECYCLE_RULES).noncurrent_saving_nanousd, 0);
+}

@@ -58,6 +58,7 @@ enum Field {
     LegalHold,
     /// The tier of an object within Intelligent-Tiering.
     AccessTier,
+    Encryption,
     BlobType,
 }
 
@@ -75,6 +76,7 @@ const AMAZON: &[(Field, &str)] = &[
     (Field::IsLatest, "IsLatest"),
     (Field::Version, "VersionId"),
     (Field::AccessTier, "IntelligentTieringAccessTier"),
+    (Field::Encryption, "EncryptionStatus"),
     (Field::RetainedUntil, "ObjectLockRetainUntilDate"),
     (Field::LegalHold, "ObjectLockLegalHoldStatus"),
 ];
@@ -262,6 +264,7 @@ impl<'a> Columns<'a> {
         if self.is_former(row) {
             log.add_noncurrent(listing);
         } else {
+            log.stats().encryption.add(self.text(row, Field::Encryption), size_bytes);
             log.add_current(listing);
         }
         Ok(())
