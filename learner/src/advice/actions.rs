@@ -242,11 +242,12 @@ impl Writer<'_> {
              permanently deletes each one {when}. The saving excludes the versions that it keeps, \
              and those within a minimum storage duration."
         );
+        let shows_locks = self.advice.log.inventory.shows_locks;
         if locked_bytes > 0 {
             details +=
                 &format!(" It also excludes {} under Object Lock.", size(locked_bytes.into()));
-        } else {
-            details += " The inputs show no Object Lock or retention policy. If the bucket has one, \
+        } else if !shows_locks {
+            details += " The inputs do not show Object Lock or retention policies. If the bucket has one, \
                         the rule saves nothing on the versions that it protects.";
         }
 
@@ -261,7 +262,7 @@ impl Writer<'_> {
 
         (expirable.versions > 0).then(|| Action {
             commands: self.set_rules(change.versions_days.is_none().then_some(days)),
-            is_at_most: has_selective_rule || undated_bytes > 0,
+            is_at_most: has_selective_rule || undated_bytes > 0 || !shows_locks,
             ..Action::new(ActionKind::NoncurrentVersions, title, expirable.month_nanousd, details)
         })
     }

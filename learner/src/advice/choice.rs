@@ -28,6 +28,10 @@ const SCHEDULE_SHARE: f64 = 0.005;
 /// nothing.
 const HARM_SHARE: f64 = 0.5;
 
+/// A shorter log cannot show how many objects reach the coldest access tier of Intelligent-Tiering, so it justifies
+/// replacing only a harmful rule.
+const REPLACING_DAYS_MIN: f64 = 90.0;
+
 #[derive(Clone, Copy)]
 pub struct Chooser<'a, 'b> {
     pub evidence: Evidence<'a>,
@@ -66,7 +70,7 @@ impl<'a> Chooser<'a, '_> {
     fn plan_file(self, buckets: &'a [Bucket]) -> Plan<'a> {
         let droppable = self.droppable(buckets);
         let adding = self.plan_without(buckets, self.harmful(buckets, &droppable));
-        if adding.dropped == droppable {
+        if adding.dropped == droppable || self.evidence.period.days() < REPLACING_DAYS_MIN {
             return adding;
         }
         // Drop only the rules that a new one covers. A rule whose objects have all moved appears to save nothing, but

@@ -103,6 +103,10 @@ impl Advice {
                 self.lacks_classes(),
                 "no inventory shows whether objects are already in colder storage classes",
             ),
+            (
+                self.may_expire_locked_versions(),
+                "no inventory shows whether locks prevent the expiration of noncurrent versions",
+            ),
             (self.exceeds_actual_bill(), "the actual bill is much lower than the calculated cost"),
             (
                 !self.unpriced_classes.is_empty(),
@@ -149,6 +153,14 @@ impl Advice {
     /// Objects may have been uploaded to a colder class, which no rule or log shows.
     pub(super) fn lacks_classes(&self) -> bool {
         self.known_classes == 0 && self.rules_provider.is_some()
+    }
+
+    fn may_expire_locked_versions(&self) -> bool {
+        let mut buckets = self.change.buckets.iter();
+
+        self.noncurrent_versions.all.versions > 0
+            && !self.log.inventory.shows_locks
+            && buckets.any(|bucket| self.change.new_versions_days(bucket).is_some())
     }
 
     fn exceeds_actual_bill(&self) -> bool {

@@ -17,6 +17,9 @@ use crate::objects::points::end_of_day;
 /// The most versions that one version of the log stands for.
 const PREDECESSORS_MAX: usize = 32;
 
+/// A rule that keeps more of the newest versions counts as keeping all. Amazon allows no more.
+const NEWER_VERSIONS_MAX: u32 = 100;
+
 /// What the versions of each bucket show about deletions that no input records.
 #[derive(Debug)]
 pub struct Retention<'a> {
@@ -171,6 +174,25 @@ impl<'a> Retention<'a> {
         end_s.map(|end_s| end_s.max(listed_s.map_or(0, end_of_day)).max(noncurrent_s))
     }
 
+    /// When the current rules will delete a version that they keep for now as one of the newest, if its key goes on
+    /// being replaced at the same interval.
+    pub fn expected_end_s(&self, version: Noncurrent<'_>) -> Option<u64> {
+        let times = version.times;
+        let kept = version.rules.noncurrent.iter().map(|rule| rule.newer_versions).max()?;
+        let interval_s = times.noncurrent_s.saturating_sub(times.created_s);
+        if kept == 0 || kept > NEWER_VERSIONS_MAX || interval_s == 0 {
+            return None;
+        }
+
+        let last_s = times.newer_s.last().copied().unwrap_or(times.noncurrent_s);
+        let coming_s = (1..).map(|count| last_s + count * interval_s);
+        let newer_s: Vec<u64> =
+            times.newer_s.iter().copied().chain(coming_s).take(kept as usize).collect();
+
+        let times = VersionTimes { newer_s: &newer_s, ..times };
+        self.expiry_s(Noncurrent { times, ..version }, version.rules)
+    }
+
     /// When some rules delete a version, after its lock. None: never.
     pub fn expiry_s(&self, version: Noncurrent<'_>, rules: &Lifecycle) -> Option<u64> {
         let at_s = rules.noncurrent_expiry_s(version.key, version.size_bytes, version.times)?;
@@ -189,7 +211,6 @@ impl<'a> Retention<'a> {
     pub fn locked_until_s(&self, version: Noncurrent<'_>) -> Option<u64> {
         match version.known.and_then(|known| known.listed) {
             Some(listed) => listed.locked_until_s,
-            None if version.known.is_some_and(|known| known.is_undated) => None,
             None => Some(version.times.created_s + self.facts(version.bucket)?.retention_s()?),
         }
     }

@@ -223,7 +223,7 @@ impl Replay<'_> {
         let accessed_s = life.reads.last().map_or(life.created_s, |read| read.at_s);
         each(&StoredVersion { current, ..self.place(version, &facts, life, listed_s, end_s) });
 
-        let Some(end_s) = end_s else { return };
+        let Some(end_s) = end_s.or_else(|| self.retention.expected_end_s(version)) else { return };
         for shift_s in self.retention.predecessor_shifts_s(version, accessed_s, end_s) {
             let times = VersionTimes {
                 created_s: version.times.created_s.saturating_sub(shift_s),

@@ -46,6 +46,9 @@ pub struct InventoryStats {
     pub noncurrent_classes: BTreeMap<String, u64>,
     #[serde(skip)]
     pub locked: LockedBytes,
+    /// Whether an inventory has a field for the end of a retention period.
+    #[serde(skip)]
+    pub shows_locks: bool,
     #[serde(skip)]
     pub encryption: EncryptedBytes,
     /// Whether a folder has inventories that were not read, because it also has newer ones.

@@ -37,8 +37,12 @@ pub fn html(advice: &Advice, hosting: Option<&Hosting>) -> Html {
 fn header(advice: &Advice, hosting: Option<&Hosting>) -> Html {
     let buckets = &advice.change.buckets;
     let saving = advice.saving_month_nanousd();
-    let rules = advice.actions.iter().find(|action| action.what == ActionKind::Rules);
-    let uncertain = rules.filter(|rules| rules.is_at_most).map_or(0, |rules| rules.month_nanousd);
+    let is_uncertain_rule = |action: &&Action| {
+        action.is_at_most
+            && matches!(action.what, ActionKind::Rules | ActionKind::NoncurrentVersions)
+    };
+    let uncertain: i128 =
+        advice.actions.iter().filter(is_uncertain_rule).map(|action| action.month_nanousd).sum();
 
     html! {
         header {

@@ -82,7 +82,8 @@ impl Setup<'_> {
     pub(super) fn change_provider(&mut self, destination: &HostingOption) {
         let instruction = format!(
             "Open an account for {}. In rclone, configure the current provider as the remote `source` \
-             and the new one as `destination`.",
+             and the new one as `destination`. Use rclone's type `s3` where the provider offers it, because \
+             some other types copy no user metadata.",
             destination.description
         );
         self.step(&instruction, vec!["rclone config".to_owned()]);
@@ -110,6 +111,18 @@ impl Setup<'_> {
         let copy = self.for_buckets(|bucket| rclone("copy --metadata", bucket));
         // Folder by folder, rclone misses the same keys in the comparison as in the copy.
         let check = self.for_buckets(|bucket| rclone("check --fast-list", bucket));
+
+        let uncacheable_share = self.inputs.log.stats.inventory.encryption.uncacheable_share();
+        let is_s3 =
+            !matches!(Provider::of(self.inputs.book), Some(Provider::Azure | Provider::Google));
+        if is_s3 && uncacheable_share != Some(0.0) {
+            self.step(
+                "If objects are encrypted with KMS, set `server_side_encryption = aws:kms` on the remote \
+                 `source`. Otherwise their copies fail with BadDigest. rclone then compares them only by size. \
+                 Objects with a customer's key need that key in the remote.",
+                Vec::new(),
+            );
+        }
 
         self.step(
             "Restore archived objects, and copy the data. rclone copies only current objects: no \

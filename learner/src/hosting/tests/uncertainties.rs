@@ -104,7 +104,7 @@ fn the_steps_of_a_move_say_what_the_destination_keeps() {
         ("gcs-us-central1", "Soft delete"),
     ] {
         let steps = simulation.setup(&outside(), name)[setup::STEPS_FILE].replace("\n#", "");
-        assert!(steps.contains(expected), "{steps}");
+        assert!(steps.contains(expected) && steps.contains("aws:kms"), "{steps}");
     }
 }
 

@@ -495,3 +495,34 @@ fn a_new_rule_for_current_objects_leaves_noncurrent_versions_where_they_are() {
     assert!(saving > 0.0 && saving < 2.0 * TB_GIB * 0.023, "{saving}");
     assert_eq!(find(&hosting, option::LIFECYCLE_RULES).noncurrent_saving_nanousd, 0);
 }
+
+#[test]
+fn a_new_expiration_saves_nothing_on_versions_that_are_locked_for_as_long() {
+    for inputs in all_inputs() {
+        let mut versions = dumps(inputs.days, 30.0);
+        versions.iter_mut().for_each(|version| version.locked_until = Some(version.written + 31.0));
+
+        let options = Options { versions_days: Some(7), ..options(&[expiring_after(30)]) };
+        let hosting = Simulation::of_log(inputs.read(&versions), options).compare(&outside());
+        let moved = storage(&hosting, "cloudflare-r2") / 0.015 * 1e9;
+        assert_near(moved, storage(&hosting, option::STAY) / 0.023 * GIB as f64, &inputs);
+    }
+}
+
+#[test]
+fn versions_that_expire_by_their_number_cost_as_much_as_by_the_same_age() {
+    let expiration = json!({ "NoncurrentDays": 1, "NewerNoncurrentVersions": 10 });
+    let rules = [rule(json!({ "NoncurrentVersionExpiration": expiration }))];
+
+    for days in [31, 120] {
+        let inputs = Inputs { has_lifecycle_lines: false, ..Inputs::of_days(days) };
+        let month = |rules: &[Value]| {
+            let hosting = simulate(&dumps(days, 10.0), &inputs, rules).compare(&outside());
+            storage(&hosting, option::STAY)
+        };
+
+        let by_number = month(&rules);
+        let by_age = month(&[expiring_after(10)]);
+        assert!((by_number / by_age - 1.0).abs() < 0.001, "{by_number}, not {by_age}");
+    }
+}

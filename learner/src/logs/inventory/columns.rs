@@ -95,6 +95,8 @@ const AZURE: &[(Field, &str)] = &[
     (Field::Snapshot, "Snapshot"),
     (Field::IsDeleted, "Deleted"),
     (Field::Deleted, "DeletedTime"),
+    (Field::RetainedUntil, "ImmutabilityPolicyUntilDate"),
+    (Field::LegalHold, "LegalHold"),
     (Field::BlobType, "BlobType"),
 ];
 
@@ -108,6 +110,7 @@ const GOOGLE: &[(Field, &str)] = &[
     (Field::Class, "storageClass"),
     (Field::Moved, "timeStorageClassUpdated"),
     (Field::Deleted, "timeDeleted"),
+    (Field::RetainedUntil, "retentionExpirationTime"),
     (Field::Version, "generation"),
 ];
 
@@ -237,6 +240,7 @@ impl<'a> Columns<'a> {
             version,
         };
 
+        log.stats().shows_locks |= self.places[Field::RetainedUntil as usize].is_some();
         if let Some(until_s) = locked_until_s {
             let stats = log.stats();
             let class = class.unwrap_or_default();
@@ -360,12 +364,14 @@ impl<'a> Columns<'a> {
 
     /// A legal hold has no end, and neither has a retention whose date cannot be read.
     fn locked_until_s(&mut self, row: &StringRecord) -> Option<u64> {
-        if self.text(row, Field::LegalHold).eq_ignore_ascii_case("ON") {
+        if self.text(row, Field::LegalHold).eq_ignore_ascii_case("ON")
+            || self.is(row, Field::LegalHold)
+        {
             return Some(u64::MAX);
         }
 
         let until = self.text(row, Field::RetainedUntil);
-        (!until.is_empty()).then(|| self.retained.read(until).unwrap_or(u64::MAX))
+        (!matches!(until, "" | "0")).then(|| self.retained.read(until).unwrap_or(u64::MAX))
     }
 
     fn class<'r>(&self, row: &'r StringRecord) -> Option<&'r str> {

@@ -1,4 +1,4 @@
-//! Tests of Azure logs that would mislead: those of two storage accounts, and those without the category of reads.
+//! Tests of what only Azure's inputs have: storage accounts, categories of requests, and immutability policies.
 
 use serde_json::json;
 use vaultaire_proto::prices::books;
@@ -7,6 +7,7 @@ use crate::advice::census::Census;
 use crate::error::Error;
 use crate::lifecycle::file::LifecycleFile;
 use crate::logs::inventory;
+use crate::tests::old_objects::read_with_inventory;
 use crate::tests::try_read;
 
 fn read_of(account: &str) -> String {
@@ -57,4 +58,15 @@ fn inventories_of_two_accounts_are_refused() {
 
     add("one").unwrap();
     assert!(matches!(add("two"), Err(Error::TwoAccounts { .. })));
+}
+
+#[test]
+fn immutability_policies_and_legal_holds_are_locks() {
+    let inventory = "Name,Content-Length,ImmutabilityPolicyUntilDate,LegalHold\n\
+                     media/retained,1,2040-01-01T00:00:00Z,False\nmedia/held,2,,True\nmedia/free,4,,False\n";
+    let log = read_with_inventory("1767225600,media,free,GET,4,4\n", inventory);
+
+    let locked = log.stats.inventory.locked.after(log.last_s);
+    assert_eq!(locked.map(|(_, _, bytes)| bytes).sum::<u64>(), 3);
+    assert!(log.stats.inventory.shows_locks);
 }
