@@ -1,6 +1,7 @@
 //! Replication to a plain S3 service: to another node that is used as one, and to moto.
 
 mod line;
+mod locked;
 mod restores;
 
 use std::collections::BTreeSet;
@@ -521,6 +522,31 @@ async fn tags_and_locks_reach_noncurrent_replicas() {
     hold(&skipped, ObjectLockLegalHoldStatus::Off).await;
     sites.run(&["replication", "retry", LOCKED]).done();
     wait().done();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn noncurrent_versions_are_neither_priced_nor_said_to_be_compared() {
+    let (sites, _store) = Sites::with_node_as_store().await;
+    for key in ["kept", "kept", "kept", "deleted"] {
+        write(&sites.here, BUCKET, key, "body").await;
+    }
+    sites.delete("deleted").await;
+
+    let priced = |more: &[&str]| {
+        let dry_run = sites.replicate(&[&["--existing", "--dry-run", "--json"], more].concat());
+        dry_run.done().json()["cost"]["existing"]["versions"].clone()
+    };
+    assert_eq!(priced(&[]), 1);
+    assert_eq!(priced(&["--no-deletions"]), 2);
+
+    sites.replicate(&["--existing"]).done();
+    sites.wait().done();
+    let verified = sites.run(&["replication", "verify", BUCKET]).done().stdout;
+    assert!(verified.contains("3 are noncurrent, and not compared"), "{verified}");
+    assert!(!verified.contains("excluded"), "{verified}");
+
+    let acknowledged = sites.run(&["replication", "acknowledge", BUCKET]).done().stdout;
+    assert!(acknowledged.contains("nor keys that exist only there"), "{acknowledged}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -70,6 +70,45 @@ async fn the_restored_versions_become_current_and_the_lost_ones_stay() {
     assert!(!is_reported(&cluster, &["replication", "status"]));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_tells_how_to_restore_objects_that_predate_the_rule() {
+    let store = Server::start(Options::default());
+    let there = store.client();
+    there.create_bucket().bucket(COPY).send().await.expect("a new bucket");
+    set_versioning(&there, COPY, BucketVersioningStatus::Enabled).await;
+
+    let mut cluster = Cluster::start(1);
+    let here = cluster.client(1);
+    set_versioning(&here, BUCKET, BucketVersioningStatus::Enabled).await;
+    write(&here, BUCKET, "old", "good").await;
+    replicate(&cluster, &store);
+
+    let settled = |cluster: &Cluster| {
+        cluster.run_cli(1, &["replication", "wait", BUCKET]);
+        cluster.run_cli(1, &["replication", "status"])["links"][0].clone()
+    };
+    settled(&cluster);
+
+    let phrase = passphrase(&cluster, "correct horse battery staple");
+    let backup = phrase.with_file_name("backup");
+    cluster.run_cli(1, &["backup", "create", text(&backup), "--passphrase-file", text(&phrase)]);
+    write(&here, BUCKET, "old", "lost").await;
+    settled(&cluster);
+
+    restore(&mut cluster, &backup, &phrase);
+    cluster.run_cli(1, &["remote", "resume", "s3"]);
+    let link = settled(&cluster);
+    let advice = format!("bucket replicate {BUCKET} --to s3 --as {COPY} --existing");
+    assert_eq!(link["existing"], "none", "{link}");
+    assert!(link["note"].as_str().is_some_and(|note| note.contains(&advice)), "{link}");
+
+    cluster.run_cli(1, &Vec::from_iter(advice.split(' ')));
+    let link = settled(&cluster);
+    assert_eq!(link["existing"], "done", "{link}");
+    assert!(!link.to_string().contains(&advice), "{link}");
+    assert_eq!(read(&there, COPY, "old").await, b"good");
+}
+
 fn replicate(cluster: &Cluster, store: &Server) {
     let endpoint = store.endpoint();
     let secret = cluster.node(1).config.with_file_name("store-secret");

@@ -312,7 +312,8 @@ async fn acknowledge(
         let lost = if had_lost_writes { " and the lost writes" } else { "" };
         format!(
             "{skipped} skipped version(s){lost} are no longer reported; `vaultaire replication \
-             verify {bucket}` still finds them"
+             verify {bucket}` shows what still differs. At another S3 service, it checks neither \
+             noncurrent versions nor keys that exist only there"
         )
     })
 }

@@ -118,6 +118,7 @@ fn history(found: &Comparison, bucket: &str, remote: &str) -> impl Iterator<Item
     let counts = [
         (found.waiting, "are pending replication".to_owned()),
         (found.unasked, "are excluded by the replication rules".to_owned()),
+        (found.superseded, "are noncurrent, and not compared with another S3 service".to_owned()),
         (
             found.only_here,
             format!(

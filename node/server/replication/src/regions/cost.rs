@@ -33,6 +33,7 @@ use vaultaire_storage::region::RegionError;
 
 use crate::regions::ReplicationContext;
 use crate::regions::lineage::shared_epoch;
+use crate::regions::newest::is_locked;
 use crate::regions::transfer::RESTORED_DAYS;
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -69,8 +70,9 @@ pub async fn estimate(
     let mut pages = VersionPages::new(bucket.id, prefix, PAGE);
     while let Some(page) = pages.next(catalog).await? {
         for ListedVersion { key, entry, .. } in &page {
-            if let VersionEntry::Object(version) = entry {
-                survey.add(key, version);
+            match entry {
+                VersionEntry::Object(version) => survey.add(key, version),
+                VersionEntry::DeleteMarker(_) => survey.add_marker(key, entry.replication()),
             }
         }
     }
@@ -102,6 +104,8 @@ struct There {
     /// One for each rule. The error says why there are none.
     prices: Result<Vec<TierPrice>, String>,
     sends_back: bool,
+    /// Whether it is a plain S3 service.
+    is_foreign: bool,
 }
 
 async fn there(
@@ -110,7 +114,7 @@ async fn there(
     rules: &[ReplicationRule],
 ) -> Result<There, Error> {
     let Some(ReplicationRule { remote, destination, .. }) = rules.first() else {
-        return Ok(There { prices: Ok(Vec::new()), sends_back: false });
+        return Ok(There { prices: Ok(Vec::new()), sends_back: false, is_foreign: false });
     };
     let to = region_clients::remote_bucket(ctx.proposer.catalog(), bucket.id, destination.clone())
         .await?;
@@ -118,11 +122,11 @@ async fn there(
     let to = RemoteBucket { site_epoch, ..to };
     let storage_classes = rules.iter().map(|rule| rule.storage_class.clone()).collect();
     let request = RegionRequest::Inspect { to, storage_classes, needs_lock: false };
-    let (why, sends_back) = match region_clients::ask(&*ctx.regions.named(remote).await?, request)
-        .await
-    {
+    let region = ctx.regions.named(remote).await?;
+    let is_foreign = region.foreign().is_some();
+    let (why, sends_back) = match region_clients::ask(&*region, request).await {
         Ok(RegionAnswer::Greeting { prices, sends_back, .. }) if prices.len() == rules.len() => {
-            return Ok(There { prices: Ok(prices), sends_back });
+            return Ok(There { prices: Ok(prices), sends_back, is_foreign });
         }
         Ok(RegionAnswer::Greeting { sends_back, .. }) => {
             ("does not report its prices: look them up at its provider".to_owned(), sends_back)
@@ -130,7 +134,7 @@ async fn there(
         Ok(other) => (RegionError::unexpected(&other).to_string(), false),
         Err(error) => (error.to_string(), false),
     };
-    Ok(There { prices: Err(format!("{remote} {why}")), sends_back })
+    Ok(There { prices: Err(format!("{remote} {why}")), sends_back, is_foreign })
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -170,6 +174,8 @@ struct Survey {
     restores: BTreeMap<String, RestorePrices>,
     archived: Sum,
     known: u64,
+    /// The last key of which a version or a delete marker would be sent. The listing has the newest first.
+    sent_key: Option<ObjectKey>,
 }
 
 impl Survey {
@@ -189,6 +195,7 @@ impl Survey {
             restores,
             archived,
             known: 0,
+            sent_key: None,
         }
     }
 
@@ -217,9 +224,21 @@ impl Survey {
         if !self.planned.has_pass {
             return;
         }
+
+        // A plain S3 service gets only the newest version of a key, and the locked ones.
+        let is_superseded = self.there.is_foreign && self.sent_key.as_ref() == Some(key);
+        if is_superseded && !is_locked(version, self.now) {
+            return;
+        }
+
+        let stays_archived = version.archived.is_some() && !rule.restores_archives;
+        if !stays_archived {
+            self.sent_key = Some(key.clone());
+        }
+
         if is_known {
             self.known += 1;
-        } else if version.archived.is_some() && !rule.restores_archives {
+        } else if stays_archived {
             self.archived.add(version, 0);
         } else {
             let tier = self.here.tier_of(version);
@@ -228,6 +247,14 @@ impl Survey {
                 restores.add(self.here.book.as_ref().ok(), version, RESTORED_DAYS, self.now);
             }
             self.existing.entry((tier, place)).or_default().add(version, billed_bytes_min);
+        }
+    }
+
+    /// A delete marker costs nothing, but may be sent in the place of the versions below it.
+    fn add_marker(&mut self, key: &ObjectKey, status: ReplicationStatus) {
+        let rule = self.planned.rules.iter().find(|rule| rule.selects(key, &[]));
+        if status != ReplicationStatus::Local && rule.is_some_and(|rule| rule.sends_markers) {
+            self.sent_key = Some(key.clone());
         }
     }
 

@@ -7,7 +7,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::LinkChange;
 use vaultaire_proto::row::link::{Contact, Link, LinkProgress, Links};
-use vaultaire_proto::row::replication::{self, RecoveryPointNote};
+use vaultaire_proto::row::replication::{self, RecoveryPointNote, ReplicationRule};
 use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
 use vaultaire_runtime::admin::{self, ReplicationLink};
 use vaultaire_runtime::grpc::handler::Effect;
@@ -22,7 +22,11 @@ handlers! {
 }
 
 /// Describes the gaps of a link, with the commands that close them.
-pub fn notes(link: &ReplicationLink, contact: Option<&Contact>) -> Vec<String> {
+pub fn notes(
+    link: &ReplicationLink,
+    contact: Option<&Contact>,
+    rules: &[ReplicationRule],
+) -> Vec<String> {
     let ReplicationLink { bucket, remote, destination, skipped, .. } = link;
     let accept = format!("`vaultaire replication acknowledge {bucket} --to {remote}`");
     let mut notes = Vec::new();
@@ -37,11 +41,20 @@ pub fn notes(link: &ReplicationLink, contact: Option<&Contact>) -> Vec<String> {
         ));
     }
     if link.lost_at_ms.is_some() && contact.is_some_and(|contact| contact.is_foreign) {
+        let exception = if rules.iter().all(|rule| rule.sends_existing) {
+            String::new()
+        } else {
+            format!(
+                " Objects that predate the rule are not sent, so their lost overwrites stay current \
+                 until you run `vaultaire bucket replicate {bucket} --to {remote} --as \
+                 {destination} --existing`."
+            )
+        };
         notes.push(format!(
             "this cluster was restored or rolled back, and {remote} may have later writes that were \
              lost here. Replication makes the restored versions current there again, and deletes no \
-             version. Keys that were created later stay current there: copy them back or delete \
-             them, then run {accept}"
+             version.{exception} Keys that were created later stay current there: copy them back \
+             or delete them, then run {accept}"
         ));
     } else if link.lost_at_ms.is_some() {
         notes.push(format!(

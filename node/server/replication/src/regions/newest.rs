@@ -1,20 +1,25 @@
 //! Finds the version of a key that a third-party S3 service should have as its current one: the newest that the
-//! replication rules select. Such a service orders writes by arrival, so no older version may be sent.
+//! replication rules select. Such a service orders writes by arrival, so no older version may be sent after it.
 
 use std::cmp::Reverse;
+use std::collections::VecDeque;
 
-use vaultaire_proto::catalog::{ListItem, ListVersions, queries};
-use vaultaire_proto::object::VersionEntry;
+use vaultaire_proto::catalog::{ListItem, ListVersions, ListedVersion, queries};
 use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_proto::object::selector::VersionSelector;
+use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::link::{Lane, Unsent};
 use vaultaire_proto::row::replication::ReplicationRule;
-use vaultaire_proto::{BucketId, Catalog, CatalogError, Consistency, LinkId, ObjectKey, VersionId};
+use vaultaire_proto::{
+    BucketId, Catalog, CatalogError, Consistency, LinkId, ObjectKey, TimeMs, VersionId,
+};
 use vaultaire_router::reader::ObjectReader;
 
 /// A stale read suffices: a leader's rows have every version that it or a former leader has sent.
 const STALE: Consistency = Consistency::Stale;
 const PAGE: usize = 100;
+/// The search for locked versions reads at most this many pages. The rows of older ones fail.
+const LOCKED_PAGES_MAX: usize = 100;
 
 pub struct Search<'a> {
     pub catalog: &'a dyn Catalog,
@@ -53,11 +58,67 @@ impl Search<'_> {
         self.search(row, Scope::All).await
     }
 
-    async fn search(&self, row: &Unsent, scope: Scope) -> Result<Option<Unsent>, CatalogError> {
+    /// The backlog rows for the locked versions above `floor` and below `top` that can be sent, oldest first.
+    pub async fn locked_between(
+        &self,
+        floor: Option<VersionId>,
+        top: &Unsent,
+        now: TimeMs,
+    ) -> Result<Vec<Unsent>, CatalogError> {
+        let bucket = queries::bucket_by_id(self.catalog, STALE, self.bucket).await?;
+        if !bucket.is_some_and(|bucket| bucket.rules.lock.is_some()) {
+            return Ok(Vec::new());
+        }
+
+        let rules = self.rules().await?;
+        let scope = Scope::Above(floor.unwrap_or_default());
+        let mut locked = VecDeque::new();
+        let mut below = top.version;
+
+        'pages: for _ in 0..LOCKED_PAGES_MAX {
+            let list = ListVersions {
+                bucket: self.bucket,
+                prefix: top.key.to_string(),
+                key_marker: top.key.to_string(),
+                version_marker: Some(VersionSelector::Id(below)),
+                limit: PAGE,
+                ..ListVersions::default()
+            };
+            let page = queries::list_versions(self.catalog, STALE, list).await?;
+
+            for item in page.items {
+                let ListItem::Entry(ListedVersion { key, entry, .. }) = item else { break 'pages };
+                below = entry.id();
+                if key != top.key || Some(below) <= floor {
+                    break 'pages;
+                }
+
+                if let VersionEntry::Object(version) = &entry
+                    && is_locked(version, now)
+                    && let Some(rule) = rules.iter().find(|rule| rule.selects(&key, entry.tags()))
+                    && self.goes(&key, &entry, rule, scope).await?
+                {
+                    locked.push_front(row_for(&entry, rule, top));
+                }
+            }
+            if !page.truncated {
+                break;
+            }
+        }
+        Ok(locked.into())
+    }
+
+    /// The link's rules, by falling priority.
+    async fn rules(&self) -> Result<Vec<ReplicationRule>, CatalogError> {
         let mut rules =
             queries::bucket_extras(self.catalog, STALE, self.bucket).await?.replication.rules;
         rules.retain(|rule| rule.link() == self.link);
         rules.sort_by_key(|rule| Reverse(rule.priority));
+        Ok(rules)
+    }
+
+    async fn search(&self, row: &Unsent, scope: Scope) -> Result<Option<Unsent>, CatalogError> {
+        let rules = self.rules().await?;
         let is_in_scope = |id| match scope {
             Scope::Above(floor) => id > floor,
             Scope::All => true,
@@ -84,15 +145,7 @@ impl Search<'_> {
                 if let Some(rule) = rule
                     && self.goes(&row.key, &entry, rule, scope).await?
                 {
-                    let (storage_class, restores) =
-                        (rule.storage_class.clone(), rule.restores_archives);
-                    return Ok(Some(Unsent {
-                        version: entry.id(),
-                        null: entry.null(),
-                        storage_class,
-                        restores,
-                        ..row.clone()
-                    }));
+                    return Ok(Some(row_for(&entry, rule, row)));
                 }
                 (list.key_marker, list.version_marker) =
                     (row.key.to_string(), Some(VersionSelector::Id(entry.id())));
@@ -128,5 +181,22 @@ impl Search<'_> {
         let places =
             queries::places_of(self.catalog, STALE, self.bucket, key.clone(), marker).await?;
         Ok(places.iter().any(|place| place.link == self.link && place.lane == Lane::Held))
+    }
+}
+
+/// Whether a version has a legal hold or an unexpired retention that its replica gets too.
+pub fn is_locked(version: &Version, now: TimeMs) -> bool {
+    let is_retained = version.shared_retention().is_some_and(|retention| retention.until > now);
+    is_retained || version.attributes.guards.legal_hold
+}
+
+/// Adjusts a backlog row to another version of its key.
+fn row_for(entry: &VersionEntry, rule: &ReplicationRule, row: &Unsent) -> Unsent {
+    Unsent {
+        version: entry.id(),
+        null: entry.null(),
+        storage_class: rule.storage_class.clone(),
+        restores: rule.restores_archives,
+        ..row.clone()
     }
 }

@@ -9,7 +9,7 @@ use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::LinkChange;
 use vaultaire_proto::row::link::{Lane, Link, LinkProgress, Links};
-use vaultaire_proto::row::replication;
+use vaultaire_proto::row::replication::{self, ReplicationRule};
 use vaultaire_proto::{
     BucketId, Catalog, Consistency, GroupId, LinkId, Operation, Response, TimeMs,
 };
@@ -94,11 +94,14 @@ pub async fn links(
         }
     }
     let (remotes, mut shown) = (region_clients::all(catalog, STALE).await?, Vec::new());
-    for parts in parts.values() {
-        let mut link = summed(catalog, parts, now).await?;
+    for ((bucket, id), parts) in &parts {
+        let mut rules = queries::bucket_extras(catalog, STALE, *bucket).await?.replication.rules;
+        rules.retain(|rule| rule.link() == *id);
+
+        let mut link = summed(catalog, parts, &rules, now).await?;
         link.is_paused =
             remotes.iter().any(|remote| remote.name == link.remote && remote.is_paused);
-        link.note = notes(catalog, &link, parts).await?.join("; ");
+        link.note = notes(catalog, &link, parts, &rules).await?.join("; ");
         shown.push(link);
     }
     shown.sort_by(|one, other| (&one.bucket, &one.remote).cmp(&(&other.bucket, &other.remote)));
@@ -108,6 +111,7 @@ pub async fn links(
 async fn summed(
     catalog: &dyn Catalog,
     parts: &[LinkPart<'_>],
+    rules: &[ReplicationRule],
     now: TimeMs,
 ) -> Result<ReplicationLink, Error> {
     let (mut sum, mut copied_bytes, mut size_bytes) = (ReplicationLink::default(), 0, 0);
@@ -147,13 +151,16 @@ async fn summed(
     let any = |holds: fn(&Link) -> bool| parts.iter().any(|part| holds(&part.progress.link));
     let percent = u32::try_from(u128::from(copied_bytes) * 100 / u128::from(size_bytes.max(1)))
         .unwrap_or(100);
-    let (existing, percent) =
-        match (any(Link::is_refilling), any(Link::is_copying), any(|link| link.pass.is_some())) {
-            (true, ..) => (ExistingVersions::Refilling, percent.min(99)),
-            (false, true, _) => (ExistingVersions::Copying, percent.min(99)),
-            (false, false, true) => (ExistingVersions::Done, 100),
-            (false, false, false) => (ExistingVersions::Unspecified, 0),
-        };
+
+    // A refill is a pass too, but sends the versions that predate a rule only if the rule asks for them.
+    let has_passed =
+        any(|link| link.pass.is_some()) && rules.iter().any(|rule| rule.sends_existing);
+    let (existing, percent) = match (any(Link::is_refilling), any(Link::is_copying), has_passed) {
+        (true, ..) => (ExistingVersions::Refilling, percent.min(99)),
+        (false, true, _) => (ExistingVersions::Copying, percent.min(99)),
+        (false, false, true) => (ExistingVersions::Done, 100),
+        (false, false, false) => (ExistingVersions::Unspecified, 0),
+    };
     Ok(ReplicationLink { existing: existing.into(), existing_percent: percent, ..sum })
 }
 
@@ -162,6 +169,7 @@ async fn notes(
     catalog: &dyn Catalog,
     sum: &ReplicationLink,
     parts: &[LinkPart<'_>],
+    rules: &[ReplicationRule],
 ) -> Result<Vec<String>, Error> {
     let ReplicationLink { bucket, remote, failed, held, .. } = sum;
     let contacts = || parts.iter().filter_map(|part| part.links.contact(remote));
@@ -183,7 +191,7 @@ async fn notes(
         let problem = parts.iter().find_map(|part| part.links.problem(&part.progress.link));
         notes.extend(problem.map(str::to_owned));
     }
-    notes.extend(gaps::notes(sum, contacts().next()));
+    notes.extend(gaps::notes(sum, contacts().next(), rules));
     if contacts().any(|contact| contact.heard.is_some_and(|heard| heard.is_repairing)) {
         notes
             .push(format!("{remote} has lost a backend, and has not yet repaired all of its data"));

@@ -21,6 +21,7 @@ pub struct Comparison {
     pub equal: u64,
     pub waiting: u64,
     pub unasked: u64,
+    pub superseded: u64,
     pub only_here: u64,
     pub only_there: u64,
     pub unequal: u64,
@@ -107,6 +108,7 @@ impl Comparison {
         self.equal += page.equal;
         self.waiting += page.waiting;
         self.unasked += page.unasked;
+        self.superseded += page.superseded;
         for difference in page.differences {
             match difference.kind() {
                 DifferenceKind::OnlyHere => {

@@ -41,11 +41,13 @@ impl Comparison<'_> {
                 }
                 let current = current.get_or_insert_with(|| listed.clone());
 
-                if asked_key.as_ref() != Some(&listed.key) && self.is_asked(&listed) {
+                if !self.is_asked(&listed) {
+                    found.unasked += 1;
+                } else if asked_key.as_ref() == Some(&listed.key) {
+                    found.superseded += 1;
+                } else {
                     asked_key = Some(listed.key.clone());
                     newest.push((listed, is_undecryptable, current.clone()));
-                } else {
-                    found.unasked += 1;
                 }
             }
 

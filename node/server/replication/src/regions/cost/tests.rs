@@ -28,7 +28,7 @@ fn survey() -> Survey {
         put: 20_000,
         ..TierPrice::default()
     };
-    let there = There { prices: Ok(vec![price]), sends_back: false };
+    let there = There { prices: Ok(vec![price]), sends_back: false, is_foreign: false };
     Survey::new(planned, here, there, TimeMs(NOW.0 - 10 * DAY_MS)..NOW)
 }
 

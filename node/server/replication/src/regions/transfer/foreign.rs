@@ -5,12 +5,14 @@
 //! These rules keep an older version from overwriting a newer one, and a retry from writing a duplicate:
 //!
 //! 1. One row per key is processed at a time. It makes a HEAD request, and then sends the newest eligible version.
+//!    The locked versions that this one would skip are sent before it, oldest first.
 //! 2. A write is conditional on what HEAD has shown, where the store can do that.
 //! 3. Its last bytes are sent only after a quorum has confirmed that this node leads the shard.
 //! 4. A write that got no answer, or that a former leader may have sent, is given time to take effect.
 
 mod attributes;
 mod content_md5;
+mod locked;
 mod step;
 
 use std::collections::BTreeMap;
@@ -36,7 +38,7 @@ use vaultaire_storage::region::foreign::objects::{Condition, RemoteKey};
 use vaultaire_storage::region::foreign::{ForeignStore, UNFIT};
 use vaultaire_storage::region::{Payload, RegionError};
 
-use self::step::{Change, Step};
+use self::step::{Change, Goal, Step};
 use super::{PARTS_AT_ONCE, Transfer};
 use crate::regions::board::{BacklogItem, Job, TransferOutcome};
 
@@ -215,21 +217,22 @@ impl Transfer {
         }
         // A newer version was already sent, so a frequently written key needs one transfer for many rows.
         let is_superseded = *reached > Some(row.version);
-        if is_superseded && self.changed_version(store, row).await?.is_none() {
+        if is_superseded && self.tagged_or_locked(store, row).await?.is_none() {
             return Ok(());
         }
 
         store.check_versioning(&self.destination).await?;
         let far = store.key(&self.destination, &row.key).await?;
         let errand = RowTransfer { transfer: self, parcel, store, far };
-        if is_superseded || !row.is_whole && row.removal.is_none() {
+        let is_change = !row.is_whole && row.removal.is_none();
+        if is_superseded || is_change && !errand.can_send_skipped().await? {
             return errand.update_attributes().await;
         }
 
         let outcome = errand.bring_up_to_date().await?;
         *reached = outcome.max(*reached);
 
-        // A newer version took its place, but it may have a replica from before its tags or locks changed.
+        // A newer version is current, but the replica of this one may lack its tags or locks, or be missing.
         if row.removal.is_none() && outcome > Some(row.version) {
             errand.update_noncurrent().await?;
         }
@@ -280,13 +283,39 @@ impl Transfer {
 impl RowTransfer<'_> {
     /// Returns the version that the destination has for the key afterwards. `None`: that is not known.
     async fn bring_up_to_date(&self) -> Result<Option<VersionId>, TransferError> {
+        let mut current = self.far.head().await?;
+        if self.parcel.row.removal.is_some() {
+            return self.reach(Goal::Remaining, current).await;
+        }
+
+        // It is chosen only once, since a later choice could skip a locked version that was written meanwhile.
+        let newest = self.search().successor(&self.parcel.row).await?;
+        let refusal = self.send_locked_below(&newest, &mut current).await?;
+        let reached = self.reach(Goal::Newest(&newest), current).await?;
+
+        match refusal {
+            Some(refusal) => Err(refusal.into()),
+            None => Ok(reached),
+        }
+    }
+
+    /// Makes at most one write. `current` is the result of a HEAD that was just made.
+    async fn reach(
+        &self,
+        goal: Goal<'_>,
+        mut current: Option<RemoteObject>,
+    ) -> Result<Option<VersionId>, TransferError> {
         // After a write failed its condition: the result of the preceding HEAD, and the error code.
         let mut refused: Option<(Option<RemoteObject>, String)> = None;
-        for _ in 0..ATTEMPTS_MAX {
-            let current = self.far.head().await?;
-            let step = match self.parcel.row.removal {
-                None => self.step_forward(current.as_ref()).await?,
-                Some(_) => self.step_back(current.as_ref()).await?,
+        for attempt in 0..ATTEMPTS_MAX {
+            if attempt > 0 {
+                current = self.far.head().await?;
+            }
+
+            let step = match goal {
+                Goal::Locked(row) => self.step_to_locked(row, current.as_ref()).await?,
+                Goal::Newest(row) => self.step_forward(row.clone(), current.as_ref()).await?,
+                Goal::Remaining => self.step_back(current.as_ref()).await?,
             };
             let (reached, change) = match step {
                 Step::Done(reached) => return Ok(reached),
@@ -322,7 +351,7 @@ impl RowTransfer<'_> {
                         && ["NoSuchKey", "NotImplemented", "PreconditionFailed"]
                             .contains(&code.as_str()) =>
                 {
-                    refused = Some((current, code));
+                    refused = Some((current.take(), code));
                 }
                 Err(setback) => return Err(self.after(setback).await),
             }

@@ -1,19 +1,20 @@
 //! Replicates changed tags and locks to a third-party S3 service. They apply to the replica of their own version,
 //! whether or not that is current, and never cause an upload: it would become the current object.
 
+use vaultaire_proto::CatalogError;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::link::Unsent;
-use vaultaire_proto::{CatalogError, TimeMs};
 use vaultaire_storage::region::foreign::ForeignStore;
 use vaultaire_storage::region::foreign::description::{RemoteObject, Standing};
 
 use super::{RowTransfer, TransferError};
 use crate::regions::board::TransferOutcome;
+use crate::regions::newest::is_locked;
 use crate::regions::transfer::Transfer;
 
 impl Transfer {
-    /// The row's version, if it has tags or locks that it was not written with.
-    pub(super) async fn changed_version(
+    /// The row's version, if it has changed tags or a lock, so that its replica matters even if it is noncurrent.
+    pub(super) async fn tagged_or_locked(
         &self,
         store: &ForeignStore,
         row: &Unsent,
@@ -23,8 +24,8 @@ impl Transfer {
         };
 
         let now = self.proposer.clock().now();
-        let is_changed = store.needs_tags_of(&version) || has_new_lock(row, &version, now);
-        Ok(is_changed.then_some(version))
+        let matters = store.needs_tags_of(&version) || is_locked(&version, now);
+        Ok(matters.then_some(version))
     }
 }
 
@@ -43,21 +44,20 @@ impl RowTransfer<'_> {
     /// Updates the replica of a version that is not the destination's current one.
     pub(super) async fn update_noncurrent(&self) -> Result<(), TransferError> {
         let row = &self.parcel.row;
-        let Some(version) = self.transfer.changed_version(self.store, row).await? else {
+        let Some(version) = self.transfer.tagged_or_locked(self.store, row).await? else {
             return Ok(());
         };
         if let Some(replica) = self.far.find_replica(&version).await? {
             return self.update(Some(&replica), &VersionEntry::Object(version)).await;
         }
 
-        // Tags mean nothing without the version, but a client that sets a lock relies on its protection. A pass
-        // only meets such versions, and need not send the noncurrent ones.
-        let is_of_change = !row.is_whole || row.revision > 0;
-        if is_of_change && has_new_lock(row, &version, self.transfer.proposer.clock().now()) {
+        // Tags mean nothing without the version, but a client that sets a lock relies on its protection.
+        if is_locked(&version, self.transfer.proposer.clock().now()) {
             let remote = &self.transfer.remote;
             let why = format!(
-                "{remote} has no replica of this version to lock: a newer version was sent in its \
-                 place, or it was removed there"
+                "{remote} has no replica of this version to lock, and it cannot be added below a \
+                 newer one. To send it and then the current version again, delete the key in \
+                 {remote} without a version ID, and run `vaultaire replication retry` for this bucket"
             );
             return Err(TransferOutcome::Refused(why).into());
         }
@@ -79,16 +79,4 @@ impl RowTransfer<'_> {
             Err(error) => Err(self.after(TransferError::There(error)).await),
         }
     }
-}
-
-/// Whether a lock is in force that was set after the version was written.
-fn has_new_lock(row: &Unsent, version: &Version, now: TimeMs) -> bool {
-    let history = version.lock_history();
-    let is_held = version.attributes.guards.legal_hold;
-    let is_retained = version.shared_retention().is_some_and(|retention| retention.until > now);
-
-    // Below command level 22, a change of a lock leaves no record.
-    let may_be_unrecorded = !row.has_lock_history && !row.is_whole;
-    is_held && (history.hold_changed.is_some() || may_be_unrecorded)
-        || is_retained && (history.retention_changed.is_some() || may_be_unrecorded)
 }

@@ -14,6 +14,17 @@ use super::{RowTransfer, TransferError, WriteOrder};
 use crate::regions::board::TransferOutcome;
 use crate::regions::newest::Search;
 
+/// The version that a write is to make current at the destination.
+#[derive(Clone, Copy)]
+pub(super) enum Goal<'a> {
+    /// A locked version, which a newer one will follow.
+    Locked(&'a Unsent),
+    /// The row's own version or delete marker, or the newer one that takes its place.
+    Newest(&'a Unsent),
+    /// Whatever the row's removal has left.
+    Remaining,
+}
+
 pub(super) enum Step {
     /// Nothing needs to be written. Holds the version that the destination has, if that is known.
     Done(Option<VersionId>),
@@ -30,19 +41,39 @@ pub(super) enum Change {
 }
 
 impl RowTransfer<'_> {
-    /// The step for the row of a version or a delete marker.
-    pub(super) async fn step_forward(
+    pub(super) async fn step_to_locked(
         &self,
+        row: &Unsent,
         current: Option<&RemoteObject>,
     ) -> Result<Step, TransferError> {
-        let row = self.search().successor(&self.parcel.row).await?;
+        Ok(match self.transfer.find(row, true).await? {
+            Some(entry) if Standing::of(current, &entry) == Standing::Behind => {
+                Step::Write(Some(row.version), change_to(row.clone(), entry))
+            }
+            Some(_) | None => Step::Done(None),
+        })
+    }
+
+    /// The step for the row of a version or a delete marker. `row` names the version to send for it.
+    pub(super) async fn step_forward(
+        &self,
+        row: Unsent,
+        current: Option<&RemoteObject>,
+    ) -> Result<Step, TransferError> {
         let is_own = row.version == self.parcel.row.version;
         let Some(entry) = self.transfer.find(&row, true).await? else {
-            return Ok(if is_own { Step::Done(None) } else { Step::Repeat });
+            if is_own {
+                return Ok(Step::Done(None));
+            }
+
+            let why = format!("{:?} has changed while it was being sent", row.key);
+            return Err(TransferOutcome::Failed(why).into());
         };
 
         let reached = Some(row.version);
         let is_object = matches!(entry, VersionEntry::Object(_));
+        let is_replica = current.is_some_and(|object| object.origin.is_some());
+        let is_changed = !row.is_whole || row.revision > 0;
         let why = match Standing::of(current, &entry) {
             Standing::Behind => return Ok(Step::Write(reached, change_to(row, entry))),
             Standing::Ahead if is_object && self.is_erased(current).await? => {
@@ -55,7 +86,8 @@ impl RowTransfer<'_> {
                 self.update(current, &entry).await?;
                 return Ok(Step::Done(reached));
             }
-            Standing::Ahead if is_own => {
+            // Another client's copy of the same object stands for the version, until that changes.
+            Standing::Ahead if is_own && (is_replica || is_changed) => {
                 self.update_noncurrent().await?;
                 return Ok(Step::Done(reached));
             }
@@ -153,7 +185,7 @@ impl RowTransfer<'_> {
         Ok(tombstone.await?.is_some())
     }
 
-    fn search(&self) -> Search<'_> {
+    pub(super) fn search(&self) -> Search<'_> {
         Search {
             catalog: self.transfer.proposer.catalog(),
             reader: &self.transfer.reader,
