@@ -458,6 +458,10 @@ async fn the_cluster_stores_backups_by_itself_and_keeps_what_they_refer_to() {
     cluster.start_node(1);
     assert_eq!(get(&cluster, 1, "kept").await, b"for the backup");
 
+    put(&cluster, 1, "retained", b"for a later backup").await;
+    let deleted = cluster.client(1).delete_object().bucket(BUCKET).key("retained").send().await;
+    deleted.expect("DELETE");
+
     let spare = encrypted.with_file_name("spare");
     cluster.reconfigure(1, |text| {
         let disk = format!("[backends.spare]\nkind = \"disk\"\npath = {spare:?}\n");
@@ -466,4 +470,24 @@ async fn the_cluster_stores_backups_by_itself_and_keeps_what_they_refer_to() {
     cluster.run_cli(1, &["backend", "drain", "hot", "--wait"]);
     let needed = refusal(&cluster.try_run_cli(1, &["backend", "remove", "hot"]));
     assert!(needed.contains("holds data that backups refer to until 20"), "{needed}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drained_disk_without_deleted_data_needs_no_release() {
+    let mut cluster = Cluster::start(1);
+    let spare = passphrase(&cluster, "correct horse battery staple").with_file_name("spare");
+    put(&cluster, 1, "moved", vec![7; 2 << 20]).await;
+    cluster.reconfigure(1, |text| {
+        let text = text.replace("drain = \"1s\"", "drain = \"10m\"");
+        let disk = format!("[backends.spare]\nkind = \"disk\"\npath = {spare:?}\n");
+        let schedule = SCHEDULE.replace("hot", "spare");
+        format!("write_to = [\"spare\", \"hot\"]\n{text}{disk}{schedule}")
+    });
+    cluster.wait_until("backups retain deleted data", |cluster| {
+        cluster.run_cli(1, &["backup", "list"])["kept_ms"].as_u64() > Some(0)
+    });
+
+    cluster.run_cli(1, &["backend", "drain", "hot", "--wait"]);
+    let waiting = refusal(&cluster.try_run_cli(1, &["backend", "remove", "hot"]));
+    assert!(waiting.contains("`gc.drain`") && !waiting.contains("backup release"), "{waiting}");
 }

@@ -68,8 +68,8 @@ fn summary(backend: &admin::Backend, to: admin::BackendChange, options: ChangeOp
     match to {
         admin::BackendChange::Drain if backend.live_blobs == 0 => format!(
             "backend {name} is empty: {}, then run `vaultaire backend remove {name}`. After a \
-             recovery, complete `vaultaire cluster reconcile` first. With scheduled backups, first wait \
-             until its retained data has expired, or run `vaultaire backup release`",
+             recovery, complete `vaultaire cluster reconcile` first. With scheduled backups, the removal \
+             is refused until `gc.drain` has passed, and while the backend has retained data of deleted objects",
             removal_from_configuration(backend)
         ),
         admin::BackendChange::Drain => format!(

@@ -22,6 +22,8 @@ use crate::decommission::{DecommissionContext, losses, retained_losses};
 use crate::lifecycle::scan::TieredRules;
 
 const FRESH: Consistency = Consistency::Linearizable;
+/// The time that the collector is given for the former copy of a moved blob. One that outlasts it counts as retained.
+const COLLECTION_MS: u64 = 60 * 60 * 1000;
 
 /// Sets the state of a backend. Returns once every shard knows it.
 pub async fn set_state(
@@ -212,7 +214,7 @@ async fn ensure_dispensable(
     ensure_unneeded(ctx, row, name).await
 }
 
-/// Checks that no backup still refers to deleted objects on the backend.
+/// Checks that no backup still refers to deleted objects on the backend, or to the former copies of moved ones.
 async fn ensure_unneeded(
     ctx: &DecommissionContext,
     row: &BackendRow,
@@ -223,24 +225,42 @@ async fn ensure_unneeded(
     if kept_ms == 0 {
         return Ok(());
     }
+
+    let now = ctx.proposer.clock().now();
+    let expired = TimeMs(now.0.saturating_sub(kept_ms));
+    let overdue = TimeMs(now.0.saturating_sub(COLLECTION_MS));
     let mut last: Option<TimeMs> = None;
+    let mut is_retained = false;
     for shard in ctx.proposer.shards() {
         let reader = BulkReader { proposer: &ctx.proposer, shard, consistency: FRESH };
-        let ready_at = reader.last_garbage_time(row.id).await?;
-        last = last.max(ready_at.map(|ready_at| ready_at.plus_ms(kept_ms)));
-    }
-    match last.filter(|until| *until > ctx.proposer.clock().now()) {
-        None => Ok(()),
-        Some(until) => {
-            let until = SystemTime::UNIX_EPOCH + Duration::from_millis(until.0);
-            Err(Error::Unmet(format!(
-                "backend {name} holds data that backups refer to until {} at the latest: wait, or \
-                 release the data of deleted objects with `vaultaire backup release`. The former copies \
-                 of moved objects are deleted after `gc.drain`",
-                humantime::format_rfc3339_seconds(until)
-            )))
+        last = last.max(reader.last_garbage_time(row.id).await?);
+
+        if !is_retained {
+            let retained = reader.retained_totals(row.id, overdue.max(expired)).await?;
+            is_retained = retained.blobs > reader.garbage_totals(row.id, expired).await?.blobs;
         }
     }
+    let Some(last) = last.filter(|last| *last > expired) else { return Ok(()) };
+
+    let shown = |time: TimeMs| {
+        humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + Duration::from_millis(time.0))
+    };
+    if is_retained {
+        return Err(Error::Unmet(format!(
+            "backend {name} holds data that backups refer to until {} at the latest: wait, or \
+             release the data of deleted objects with `vaultaire backup release`. The former copies \
+             of moved objects are deleted after `gc.drain`",
+            shown(last.plus_ms(kept_ms))
+        )));
+    }
+
+    // Until then nothing is collected, so waiting would not help.
+    ensure_reconciled(ctx, name).await?;
+    Err(Error::Unmet(format!(
+        "backend {name} still holds the former copies of moved objects: try again when garbage \
+         collection has deleted them, shortly after {} (`gc.drain`)",
+        shown(last)
+    )))
 }
 
 async fn is_archive(ctx: &DecommissionContext, row: &BackendRow) -> Result<bool, Error> {
