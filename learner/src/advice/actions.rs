@@ -130,7 +130,7 @@ impl Writer<'_> {
         let mut details = match &advice.logged {
             Some(_) => format!("Between {low} and {high} a month in the coming year"),
             None => format!(
-                "In the coming year if nothing is read or deleted, and {low} a month if everything is read once a month"
+                "In the coming year on the listed objects, without new uploads, if nothing is read or deleted, and {low} a month if everything is read once a month"
             ),
         };
         details += &format!(
@@ -164,9 +164,9 @@ impl Writer<'_> {
             details += &format!(" The moves of {} end.", advice.dropped_rules.join(", "));
         }
 
-        // Without a log, the low end of the range is an example and no forecast.
+        // Without a log, the saving assumes that nothing is read.
         let has_wide_range =
-            advice.logged.is_some() && month.saving_low_nanousd * 2 < month.saving_nanousd;
+            advice.logged.is_none() || month.saving_low_nanousd * 2 < month.saving_nanousd;
         Some(Action {
             commands: self.set_rules(None),
             is_at_most: has_wide_range || short_days.is_some() || !advice.uncertainties.is_empty(),
@@ -222,7 +222,7 @@ impl Writer<'_> {
         Some(Action { commands, ..Action::new(what, title, beside.month_nanousd, details) })
     }
 
-    /// None: the rule would delete nothing yet.
+    /// None: the rule would delete nothing yet, or would override a current one without `--keep-versions`.
     fn expire_versions(&self) -> Option<Action> {
         let change = &self.advice.change;
         let NoncurrentVersions {
@@ -252,6 +252,8 @@ impl Writer<'_> {
         }
 
         if let Some(overridden) = change.overridden_in_words(days) {
+            // Only the owner may decide to shorten a retention that is already set.
+            change.versions_days?;
             details += &format!(" Note that {overridden}.");
         }
 

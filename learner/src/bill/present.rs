@@ -169,6 +169,33 @@ impl<'a> Present<'a> {
         (tier != self.book.hot).then_some(tier)
     }
 
+    /// The tier in which the listed objects beside an unlisted version were written. `due` has its transitions.
+    fn usual_upload_tier(
+        &self,
+        facts: &ObjectFacts<'_>,
+        life: &Life,
+        due: &[TierStep],
+    ) -> Option<usize> {
+        let book = self.book;
+        let classes = &self.log.classes;
+        let usual = classes.uploads.of(facts.bucket, facts.key, life.size_bytes)?;
+        let tier = tier_of(book, classes.name(usual.class)?);
+
+        let listed_s = classes.listed_s.unwrap_or(classes.written_last_s);
+        let youngest_s = listed_s.saturating_sub(usual.newest_s);
+        let moved_by_s = life.created_s + youngest_s + RULES_LATE_S;
+        let is_by_rule = due.iter().any(|step| step.tier == tier && step.at_s <= moved_by_s);
+
+        // A short-lived object may be a temporary file, and its minimum storage duration would inflate every saving.
+        let class = &book.tiers[tier];
+        let minimum = class.storage.0 * i128::from(u64::from(class.min_duration_days) * DAY_S);
+        let if_hot =
+            book.hot_tier().storage.0 * i128::from(life.until_s.saturating_sub(life.created_s));
+        let is_short_lived = life.is_new && life.has_ended && if_hot < minimum;
+
+        (!is_by_rule && !is_short_lived).then_some(tier)
+    }
+
     /// `due` has the transitions of the current rules. `listed_s` is when an inventory listed this version, at the
     /// earliest.
     pub fn course(
@@ -194,7 +221,13 @@ impl<'a> Present<'a> {
                 || due.iter().any(|step| step.tier == tier && is_in_time(step))
         };
         // If nothing moves objects to the class of the inventory, they are written there.
-        let uploaded = listed.filter(|tier| !is_moved_there(*tier)).unwrap_or(book.hot);
+        let uploaded = match listed {
+            Some(tier) => Some(tier).filter(|tier| !is_moved_there(*tier)),
+            None => self
+                .usual_upload_tier(facts, life, &due)
+                .filter(|tier| told().all(|step| step.tier != *tier)),
+        };
+        let uploaded = uploaded.unwrap_or(book.hot);
         // An object that no inventory dates may have moved before the log.
         let is_first = !life.is_new;
         let is_own =

@@ -414,6 +414,7 @@ impl LogBuilder {
             class: listing.class.and_then(|name| self.classes.number(name)),
         };
 
+        self.classes.uploads.add(bucket, listing, place.class);
         self.storage_error = self.versions.add_listed(kind, listing, place).err();
         self.storage_error.is_none().then_some(bucket)
     }

@@ -7,6 +7,8 @@ use std::num::NonZeroU8;
 use vaultaire_proto::prices::books;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use crate::logs::upload_classes::UploadClasses;
+
 /// The storage classes that an S3 Inventory can name. The price books lack some of them.
 const AWS_NAMES: [&str; 12] = [
     "STANDARD",
@@ -42,6 +44,7 @@ pub struct StorageClasses {
     pub first_listed_s: BTreeMap<u32, u64>,
     /// When the newest of its objects was written. It was not made before that.
     pub written_last_s: u64,
+    pub uploads: UploadClasses,
 }
 
 /// A change of an object's class. The object is identified by the hash of its name, because most objects that a rule

@@ -5,14 +5,17 @@ use std::slice;
 
 use serde_json::{Value, json};
 use vaultaire_proto::prices::books;
+use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
-use super::{GIB, MONTH_DAYS, Simulation, TB, find, outside};
+use super::{GIB, MONTH_DAYS, START_S, Simulation, TB, find, line, outside};
 use crate::advice::actions::{Action, ActionKind};
+use crate::hosting::assumptions::Assumptions;
 use crate::hosting::option::{self, Kind};
 use crate::hosting::{Hosting, setup};
 use crate::lifecycle::file::LifecycleFile;
 use crate::logs::read_options::ReadLimits;
 use crate::options::Options;
+use crate::tests::old_objects::read_with_inventory;
 use crate::tests::versioned::{Inputs, Version, storage_dollars};
 
 const TB_GIB: f64 = TB as f64 / GIB as f64;
@@ -525,4 +528,41 @@ fn versions_that_expire_by_their_number_cost_as_much_as_by_the_same_age() {
         let by_age = month(&[expiring_after(10)]);
         assert!((by_number / by_age - 1.0).abs() < 0.001, "{by_number}, not {by_age}");
     }
+}
+
+#[test]
+fn backups_that_are_uploaded_to_a_colder_class_cost_what_they_really_do() {
+    let rules = [rule(json!({ "Expiration": { "Days": 100 } }))];
+    let inputs = Inputs { is_versioned: false, inventories: vec![0, 200], ..Inputs::of_days(200) };
+    let backups = daily(200, |written| Version {
+        key: format!("backups/{}/full", written + 200.0),
+        class: "GLACIER_IR",
+        deleted: Some(written + 100.5),
+        ..Version::default()
+    });
+
+    let hosting = simulate(&backups, &inputs, &rules).compare(&Assumptions::default());
+    assert_near(storage(&hosting, option::STAY), 100.5 * TB_GIB * 0.004, &inputs);
+    assert_eq!(hosting.recommended, option::STAY);
+}
+
+#[test]
+fn another_bucket_is_no_reason_to_shorten_a_retention() {
+    let rows = (0..200).map(|age| {
+        let written = Date::of_day(START_S / DAY_S - age);
+        format!("records,dump,{TB},{written}T00:00:00Z,{}\n", age == 0)
+    });
+    let inventory =
+        format!("Bucket,Key,Size,LastModifiedDate,IsLatest\n{}", String::from_iter(rows));
+    let rules = json!({ "records": { "Rules": [expiring_after(365)] } }).to_string();
+
+    let advises_expiration = |versions_days| {
+        let log = read_with_inventory(&line(1, "page", "GET", 1), &inventory);
+        let present_rules = LifecycleFile::parse(&rules, &books::builtin()).unwrap();
+        let options = Options { present_rules, versions_days, ..Options::default() };
+        expiration(&Simulation::of_log(log, options)).is_some()
+    };
+
+    assert!(!advises_expiration(None));
+    assert!(advises_expiration(Some(30)));
 }
