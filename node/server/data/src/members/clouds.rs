@@ -2,6 +2,7 @@
 //! the credentials of a cloud, and nodes without that section use the cloud through a node that has it.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use futures::future::join_all;
 use vaultaire_cluster::catalog::bulk::BulkReader;
@@ -10,12 +11,17 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{BackendRow, NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::{Consistency, NodeId};
 
+use crate::backends::sync;
 use crate::backup::stored;
 use crate::decommission::retirement::DiskRemoval;
 use crate::members::MembersContext;
 use crate::members::node_reports::ask_one;
 
 const FRESH: Consistency = Consistency::Linearizable;
+
+/// A node registers another node's new cloud in its next synchronization of backends.
+const REGISTRATION_WAIT_MAX: Duration = sync::PAUSE.saturating_mul(4);
+const REGISTRATION_POLL: Duration = Duration::from_millis(100);
 
 /// Fails if a cloud that holds anything works for none of the remaining nodes.
 pub async fn ensure_reachable_without(
@@ -81,6 +87,7 @@ async fn content_of(ctx: &MembersContext, row: &BackendRow) -> Result<Option<Str
         }
     }
 
+    wait_until_registered(ctx, row).await;
     let backups = async {
         let backend = ctx.decommission.registry.get(row.id)?;
         stored::stored(&backend, catalog.cluster().cluster).await
@@ -90,4 +97,14 @@ async fn content_of(ctx: &MembersContext, row: &BackendRow) -> Result<Option<Str
         Ok(backups) => Some(format!("holds {} backup(s)", backups.len())),
         Err(error) => Some(format!("may hold backups ({error})")),
     })
+}
+
+/// If the time runs out, the caller's use of the backend fails, and the removal is refused.
+async fn wait_until_registered(ctx: &MembersContext, row: &BackendRow) {
+    let registered = async {
+        while ctx.decommission.registry.get(row.id).is_err() {
+            tokio::time::sleep(REGISTRATION_POLL).await;
+        }
+    };
+    let _ = tokio::time::timeout(REGISTRATION_WAIT_MAX, registered).await;
 }
