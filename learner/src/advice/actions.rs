@@ -5,18 +5,15 @@ use std::cmp::Reverse;
 
 use serde::Serialize;
 
+use crate::advice::Advice;
 use crate::advice::besides::{Beside, BesideKind};
 use crate::advice::noncurrent::NoncurrentVersions;
 use crate::advice::warnings::uncertainty_in_words;
-use crate::advice::{Advice, Logged};
 use crate::lifecycle::change::UPLOAD_DAYS;
 use crate::lifecycle::commands::quoted;
 use crate::options::{Invocation, Options};
 use crate::provider::Provider;
-use crate::text::{days, money, size};
-
-/// The saving of rules from a shorter log is only an upper bound.
-const SHORT_LOG_DAYS: u64 = 90;
+use crate::text::{money, size};
 
 /// Commands are spelt out for this many buckets.
 pub(super) const BUCKETS_MAX: usize = 3;
@@ -141,21 +138,9 @@ impl Writer<'_> {
             1 => ".".to_owned(),
             months => format!("; the moves have paid for themselves within {months} months."),
         };
-        let logged_days = advice.logged.as_ref().map(Logged::days);
-        let short_days = logged_days.filter(|logged_days| *logged_days < SHORT_LOG_DAYS);
-        if let Some(logged_days) = short_days {
-            details += &format!(
-                " A log of {} cannot show reads or deletions that come less often, such as monthly \
-                 ones. With those, the saving may be far below this range, or none.",
-                days(logged_days)
-            );
-        }
         details.extend(
             uncertainty_in_words(&advice.uncertainties).map(|sentence| format!(" {sentence}")),
         );
-        if advice.logged.is_some() && advice.log.reads == 0 {
-            details += " With reads, the rules may cost more than they save.";
-        }
         if advice.logged.is_none() {
             details += " An inventory shows no deletions: for objects that your programs delete or \
                         replace within months, the saving may be none. Pass a log with --log.";
@@ -169,7 +154,7 @@ impl Writer<'_> {
             advice.logged.is_none() || month.saving_low_nanousd * 2 < month.saving_nanousd;
         Some(Action {
             commands: self.set_rules(None),
-            is_at_most: has_wide_range || short_days.is_some() || !advice.uncertainties.is_empty(),
+            is_at_most: has_wide_range || !advice.uncertainties.is_empty(),
             ..Action::new(ActionKind::Rules, title, month.saving_nanousd, details)
         })
     }

@@ -14,6 +14,9 @@ const LEFT_OUT_PART: u64 = 100;
 /// The calculated cost may exceed the actual bill by this part without making a saving uncertain.
 const BILL_EXCESS_PART: i128 = 4;
 
+/// The shortest log that shows whether a monthly event recurs.
+const SHORT_LOG_DAYS: u64 = 90;
+
 impl Advice {
     /// Warnings about the reliability of the figures. Empty: there are none.
     pub fn warnings(&self) -> Vec<String> {
@@ -92,13 +95,17 @@ impl Advice {
         warnings
     }
 
-    /// Why the saving of any transition or move may be lower than calculated, or none. Each text continues "because".
+    /// Why the saving of any transition or move may be lower than calculated. Each text continues "because".
     pub(super) fn find_uncertainties(&self) -> Vec<String> {
         let log = &self.log;
         let logged = self.logged.as_ref();
         let mut rules = self.change.present.rules.iter();
 
         let checks = [
+            (
+                logged.is_some_and(|logged| logged.days() < SHORT_LOG_DAYS),
+                "the log is too short to show reads and deletions that are monthly or rarer",
+            ),
             (
                 self.lacks_classes(),
                 "no inventory shows whether objects are already in colder storage classes",
@@ -202,5 +209,6 @@ impl Advice {
 /// A sentence to follow a saving. None: there is no reason to doubt it.
 pub fn uncertainty_in_words(reasons: &[String]) -> Option<String> {
     let because = reasons.join("; and because ");
-    (!reasons.is_empty()).then(|| format!("The saving may be lower, or none, because {because}."))
+    (!reasons.is_empty())
+        .then(|| format!("The saving may be lower, or the cost may even rise, because {because}."))
 }

@@ -51,14 +51,16 @@ impl Course {
     }
 
     /// The tier steps by which a part of the version's life is charged. If the version is older than that part, they
-    /// begin with its last earlier move.
+    /// begin with its last earlier move or its upload to a colder tier, from which a minimum storage duration counts.
     pub fn itinerary(&self, life: &Life) -> Itinerary {
         // A move in the second of the upload is a move, too.
         let is_before = |step: &TierStep| !life.is_new && step.at_s <= life.from_s;
         let (before, after) = self.moves.split_at(self.moves.partition_point(is_before));
+        let cold_upload =
+            life.present.map(|_| TierStep { at_s: life.created_s, tier: self.uploaded });
         let first = match life.is_new {
             true => Some(TierStep { at_s: life.from_s, tier: self.uploaded }),
-            false => before.last().copied().filter(|step| step.at_s < life.from_s),
+            false => before.last().copied().or(cold_upload).filter(|step| step.at_s < life.from_s),
         };
         let renewals = self.renewals.iter().copied().filter(|renewal| renewal.at_s >= life.from_s);
         Itinerary {

@@ -286,6 +286,11 @@ impl<'a> Estimator<'a> {
             let mut costs = self.at_destination(destination, &split.cloud);
             costs.requests_nanousd += amount(self.other_requests(book));
 
+            // rclone's copies are new objects, which expire later than their originals.
+            let byte_months =
+                self.workload.remaining.restarted_byte_seconds as f64 / (MONTH_DAYS * DAY_S as f64);
+            costs.exit_fee_nanousd += amount(rent(book, destination.class().storage, byte_months));
+
             let description = format!("{}, {}", book.provider, destination.class().name);
             HostingOption {
                 objection: self.egress_objection(book, &split.cloud),

@@ -72,6 +72,8 @@ pub struct Remaining {
     pub cold_bytes: u128,
     /// The current provider's fees for reading and deleting them, without egress.
     pub fees: ExactAmount,
+    /// What they store in addition during the months of the ranking if a copy restarts the age at which they expire.
+    pub restarted_byte_seconds: u128,
 }
 
 impl Quantities {
@@ -148,6 +150,7 @@ impl Remaining {
         self.parts += other.parts;
         self.cold_bytes += other.cold_bytes;
         self.fees += other.fees;
+        self.restarted_byte_seconds += other.restarted_byte_seconds;
     }
 }
 

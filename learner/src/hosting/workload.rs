@@ -11,6 +11,7 @@ use crate::advice::survey::Survey;
 use crate::bill::ledger::Ledger;
 use crate::bill::stored::{Replayed, StoredVersion};
 use crate::error::Error;
+use crate::hosting::charges::MONTH_DAYS;
 use crate::hosting::destination::{self, Destination, MovedVersion, Split};
 use crate::hosting::growth::{self, Growth, Horizon};
 use crate::hosting::next_year::{self, NextYear};
@@ -240,7 +241,7 @@ impl<'a> Scan<'a> {
         }
 
         if let Some(moved) = moved {
-            self.add_exit(sums, &cards, &moved);
+            self.add_exit(sums, &cards, version, &moved);
             self.add_noncurrent_in_cluster(sums, &cards, version, &moved.life);
             self.add_quantities(sums, version, &moved);
         }
@@ -310,7 +311,13 @@ impl<'a> Scan<'a> {
             .saturating_mul(excess.max(0).cast_unsigned())
     }
 
-    fn add_exit(&self, sums: &mut Sums<'a>, cards: &[ObjectPrices], moved: &Replayed) {
+    fn add_exit(
+        &self,
+        sums: &mut Sums<'a>,
+        cards: &[ObjectPrices],
+        version: &StoredVersion<'_>,
+        moved: &Replayed,
+    ) {
         let Replayed { life, itinerary, .. } = moved;
         let hot = self.survey.book.hot;
         let early_deletion = self.charge(cards, life, itinerary, &mut sums.with_expiration);
@@ -329,7 +336,21 @@ impl<'a> Scan<'a> {
             parts: parts(life.size_bytes),
             cold_bytes: if tier == hot { 0 } else { bytes },
             fees: card.get + card.retrieval(life.size_bytes) + restore + early_deletion,
+            restarted_byte_seconds: self.restarted_byte_seconds(version, moved),
         });
+    }
+
+    /// See [`Remaining::restarted_byte_seconds`].
+    fn restarted_byte_seconds(&self, version: &StoredVersion<'_>, moved: &Replayed) -> u128 {
+        let life = &moved.life;
+        let rules = &self.moved_rules[version.bucket as usize];
+        let is_current = version.current.is_some_and(|(current, _)| !current.has_ended);
+        let expires = is_current && rules.expires_days(version.key, life.size_bytes).is_some();
+        let Some(end_s) = moved.end_s.filter(|_| expires) else { return 0 };
+
+        let age_s = life.until_s.saturating_sub(life.created_s);
+        let ranking_end_s = life.until_s + (f64::from(self.months) * MONTH_DAYS) as u64 * DAY_S;
+        byte_seconds(life.size_bytes, end_s, (end_s + age_s).min(ranking_end_s))
     }
 
     /// Charges the time of a version that the bill of a cluster's policy lacks.

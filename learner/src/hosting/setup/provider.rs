@@ -92,7 +92,7 @@ impl Setup<'_> {
         let mut instruction =
             "Create the buckets, and set your expiration rules on them. Without those \
                                rules, the data grows and costs more than estimated. The age of an \
-                               object starts again when it is copied."
+                               object starts again when it is copied, which the exit fee includes."
                 .to_owned();
         instruction
             .extend(book.and_then(providers::retention_advice).map(|advice| format!(" {advice}")));

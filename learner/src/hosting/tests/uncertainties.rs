@@ -16,6 +16,7 @@ fn an_unproven_saving_is_an_upper_bound_with_its_reason() {
         (idle_objects_in("STANDARD"), DATED, Some("rule cannot be priced")),
         (idle_objects_in("EXPRESS_ONEZONE"), "", Some("lacks a storage class")),
         (read(&unread(10 * TB, 365)), "", Some("no read at all")),
+        (read(&unread(10 * TB, 80)), "", Some("log is too short")),
         (idle_objects_in(""), "", Some("already in colder storage classes")),
     ];
 
@@ -32,7 +33,7 @@ fn an_unproven_saving_is_an_upper_bound_with_its_reason() {
 
         let files = simulation.setup(&Assumptions::default(), &hosting.recommended);
         for text in [&action.details, &verdict, &files[setup::STEPS_FILE].replace("\n#", "")] {
-            assert_eq!(text.contains("may be lower, or none"), reason.is_some(), "{text}");
+            assert_eq!(text.contains("the cost may even rise"), reason.is_some(), "{text}");
             assert!(reason.is_none_or(|reason| text.contains(reason)), "{text}");
         }
     }
@@ -142,4 +143,18 @@ fn the_cache_saves_nothing_on_objects_that_bypass_it() {
         assert!((found - egress_share).abs() < 0.01, "{status}: {found}");
         assert_eq!(uncertainties.contains("bypass the cache"), status.is_empty());
     }
+}
+
+#[test]
+fn a_move_pays_for_the_later_expiration_of_its_copies() {
+    let exit_fee = |rules: &str| {
+        let simulation = Simulation::with_rules(books::builtin(), read(&unread(TB, 300)), rules);
+        find(&simulation.compare(&outside()), "cloudflare-r2").costs.exit_fee_nanousd as f64 / 1e9
+    };
+
+    let expiring = exit_fee(r#"{"Rules": [{"Status": "Enabled", "Expiration": {"Days": 400}}]}"#);
+
+    // R2 bills months of 30 days.
+    let expected = 1000.0 * 0.015 * 300.0 / 30.0;
+    assert!(((expiring - exit_fee("")) / expected - 1.0).abs() < 0.01, "{expiring}");
 }

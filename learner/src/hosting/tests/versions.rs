@@ -566,3 +566,18 @@ fn another_bucket_is_no_reason_to_shorten_a_retention() {
     assert!(!advises_expiration(None));
     assert!(advises_expiration(Some(30)));
 }
+
+#[test]
+fn an_expiration_within_the_minimum_storage_duration_saves_nothing() {
+    let inputs = Inputs::of_days(31);
+    let mut versions = dumps(inputs.days, 89.0);
+    versions.iter_mut().for_each(|version| version.class = "GLACIER_IR");
+
+    let options = Options { versions_days: Some(30), ..options(&[expiring_after(89)]) };
+    let hosting = Simulation::of_log(inputs.read(&versions), options).compare(&outside());
+    assert_near(
+        storage(&hosting, option::LIFECYCLE_RULES),
+        storage(&hosting, option::STAY),
+        &inputs,
+    );
+}
