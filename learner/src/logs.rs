@@ -64,7 +64,6 @@ pub mod version_id;
 pub mod versions;
 pub mod locks;
 mod encryption;
-mod upload_classes;
 
 #[cfg(test)]
 mod tests;

@@ -141,6 +141,12 @@ impl Writer<'_> {
         details.extend(
             uncertainty_in_words(&advice.uncertainties).map(|sentence| format!(" {sentence}")),
         );
+        let assumes_growth =
+            advice.logged.is_some() && month.cost_nanousd * 2 > advice.paid.month_nanousd * 3;
+        if assumes_growth {
+            details += " The forecast assumes that the data keeps growing as in the log. If uploads replace \
+                        objects from before the log, add an inventory from its start.";
+        }
         if advice.logged.is_none() {
             details += " An inventory shows no deletions: for objects that your programs delete or \
                         replace within months, the saving may be none. Pass a log with --log.";
@@ -154,7 +160,7 @@ impl Writer<'_> {
             advice.logged.is_none() || month.saving_low_nanousd * 2 < month.saving_nanousd;
         Some(Action {
             commands: self.set_rules(None),
-            is_at_most: has_wide_range || !advice.uncertainties.is_empty(),
+            is_at_most: has_wide_range || assumes_growth || !advice.uncertainties.is_empty(),
             ..Action::new(ActionKind::Rules, title, month.saving_nanousd, details)
         })
     }

@@ -9,6 +9,7 @@ use crate::hosting::assumptions::Assumptions;
 use crate::hosting::option::{self, Feature, HostingOption, Kind};
 use crate::hosting::providers::NAT_GATEWAY_GB;
 use crate::hosting::scenarios::{NOTABLE_SHARE, Scenario};
+use crate::report::per_month;
 use crate::text::{dollars, share, size};
 
 /// A smaller difference is within the error of the estimates.
@@ -106,7 +107,7 @@ impl Judge<'_> {
         // A short log ends before the rules save anything.
         let saves_later = |option: &HostingOption| {
             option.kind == Kind::Feature(Feature::LifecycleRules)
-                && self.has_action(&[ActionKind::Rules])
+                && self.forecast_saving(option, stay) >= SAVING_MIN_NANOUSD
         };
         let best = self.cheapest(options, saves).or_else(|| self.cheapest(options, saves_later));
         let best = best.unwrap_or(stay);
@@ -121,11 +122,23 @@ impl Judge<'_> {
         self.cheapest(options, saves_more_later).unwrap_or(best)
     }
 
+    /// The forecast of the recommended rules, less what they lose in the log on noncurrent versions, which it omits.
+    fn forecast_saving(&self, rules: &HostingOption, stay: &HostingOption) -> i128 {
+        let on_all_versions = stay.month_nanousd - rules.month_nanousd;
+        let logged = self.advice.logged.as_ref();
+        let on_current =
+            logged.map_or(0, |logged| per_month(logged.rules_saving_nanousd, logged.days()));
+
+        let action = self.advice.actions.iter().find(|action| action.what == ActionKind::Rules);
+        action.map_or(0, |action| action.month_nanousd)
+            + (on_all_versions - on_current.min(0)).min(0)
+    }
+
     /// The monthly saving of a way of staying: in the log, or in the following year if that is known to be more.
     fn expected_saving(&self, option: &HostingOption, stay: &HostingOption) -> i128 {
         let logged = stay.month_nanousd - option.month_nanousd;
         let on_current_objects = match option.kind {
-            Kind::Feature(Feature::LifecycleRules) => self.advice.outlook.month().saving_nanousd,
+            Kind::Feature(Feature::LifecycleRules) => self.forecast_saving(option, stay),
             _ => logged.min(0),
         };
 

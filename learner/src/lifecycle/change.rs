@@ -32,7 +32,7 @@ pub struct Change {
     pub kept_classes: Vec<String>,
     /// Noncurrent versions are deleted after this many days. None: that stays as it is.
     pub versions_days: Option<u32>,
-    /// Whether the new rules of a JSON configuration also move noncurrent versions. Google's always do.
+    /// Whether the new rules of a JSON configuration also move noncurrent versions.
     pub moves_noncurrent: bool,
 }
 

@@ -162,6 +162,9 @@ fn google(change: &Change, bucket: &str) -> (Vec<Value>, Vec<Value>) {
     let moving = change.rules_of(bucket).flat_map(|rule| {
         rule.transitions.iter().map(move |transition| {
             let mut condition = json!({ "age": transition.days });
+            if !change.moves_noncurrent {
+                condition["isLive"] = true.into();
+            }
             if !rule.prefix.is_empty() {
                 condition["matchesPrefix"] = json!([rule.prefix]);
             }
@@ -206,8 +209,11 @@ mod tests {
         }
         let google = written(Provider::Google, &change);
         let condition = |bucket: &str| &google[bucket]["lifecycle"]["rule"][0]["condition"];
-        assert_eq!(*condition("one"), json!({ "age": 30, "matchesPrefix": ["logs/"] }));
-        assert_eq!(*condition("two"), json!({ "age": 30 }));
+        assert_eq!(
+            *condition("one"),
+            json!({ "age": 30, "isLive": true, "matchesPrefix": ["logs/"] })
+        );
+        assert_eq!(*condition("two"), json!({ "age": 30, "isLive": true }));
     }
 
     #[test]

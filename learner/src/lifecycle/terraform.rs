@@ -129,6 +129,8 @@ fn google(change: &Change) -> String {
                 if !new.prefix.is_empty() {
                     let _ = writeln!(condition, "    matches_prefix = [{}]", quoted(&new.prefix));
                 }
+                condition += "    with_state = \"LIVE\"\n";
+
                 let class = quoted(storage_class);
                 let action = format!(
                     "    type          = \"SetStorageClass\"\n    storage_class = {class}\n"
@@ -187,5 +189,6 @@ mod tests {
         assert!(text.contains("google_storage_bucket of \"2c\""), "{text}");
         assert!(text.contains("age = 0\n    send_age_if_zero = true\n"), "{text}");
         assert!(text.contains("age = 30\n    matches_prefix"), "{text}");
+        assert_eq!(text.matches("with_state = \"LIVE\"").count(), 2, "{text}");
     }
 }

@@ -335,6 +335,10 @@ impl LogBuilder {
 
             classes.add_object(object, (names.bucket(object), key), &resolved.current_moves);
             stored.add(object, &mut accesses);
+            if resolved.versions.is_empty() {
+                stored.add_replaced(object, &mut accesses);
+            }
+
             let is_unsized = |first: &Access| {
                 first.operation == LoggedOperation::Delete && first.size_bytes().is_none()
             };

@@ -1,13 +1,15 @@
 //! Records the storage class of each object of a log, and when it changed. Classes keep their provider's names; the
 //! code that uses a price book maps them to tiers.
 
+mod uploads;
+
 use std::collections::BTreeMap;
 use std::num::NonZeroU8;
 
 use vaultaire_proto::prices::books;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::logs::upload_classes::UploadClasses;
+use crate::logs::classes::uploads::UploadClasses;
 
 /// The storage classes that an S3 Inventory can name. The price books lack some of them.
 const AWS_NAMES: [&str; 12] = [

@@ -1,6 +1,8 @@
 //! Adds the information that only an inventory has to an access log: object sizes, and objects that were never accessed
 //! during the log. Most of the possible savings are in these objects.
 
+use std::collections::HashMap;
+
 use crate::logs::Names;
 use crate::logs::access::{Access, LoggedOperation};
 use crate::logs::classes::ClassNumber;
@@ -20,10 +22,18 @@ pub struct ListedObject {
 pub struct InventoryObjects {
     /// The newest entry for each object. Empty: there is no inventory.
     known: Vec<Option<ListedObject>>,
+    /// The last entry from before the log, of the objects that have a later one too.
+    replaced: HashMap<u32, ListedObject>,
     /// When the log begins.
     first_s: u64,
     /// How many objects were added whose PUT is not in the log.
     pub added: u64,
+}
+
+impl ListedObject {
+    fn is_from_before(self, at_s: u64) -> bool {
+        self.written_s.is_some_and(|written_s| written_s < at_s)
+    }
 }
 
 impl InventoryObjects {
@@ -38,17 +48,27 @@ impl InventoryObjects {
             return Self::default();
         }
         let mut known: Vec<Option<ListedObject>> = vec![None; names.objects.len()];
+        let mut replaced = HashMap::new();
+
         for one in listed {
             if one.written_s > Some(last_s) {
                 stats.count_later(one.size_bytes);
                 continue;
             }
             let known = &mut known[one.object as usize];
-            if known.is_none_or(|known| known.written_s <= one.written_s) {
-                *known = Some(one);
+            let older = if known.is_none_or(|known| known.written_s <= one.written_s) {
+                known.replace(one)
+            } else {
+                Some(one)
+            };
+
+            let is_rewritten = known.is_some_and(|known| !known.is_from_before(first_s));
+            if let Some(older) = older.filter(|older| is_rewritten && older.is_from_before(first_s))
+            {
+                replaced.insert(older.object, older);
             }
         }
-        Self { known, first_s, added: 0 }
+        Self { known, replaced, first_s, added: 0 }
     }
 
     pub fn size_bytes(&self, object: u32) -> Option<u64> {
@@ -60,6 +80,25 @@ impl InventoryObjects {
         let Some(ListedObject { size_bytes, written_s, .. }) = self.listed(object) else { return };
         self.added +=
             u64::from(add_listed(object, (size_bytes, written_s), self.first_s, accesses));
+    }
+
+    /// Adds the version that the first upload of an unversioned object replaces, if an inventory lists it.
+    pub fn add_replaced(&mut self, object: u32, accesses: &mut Vec<Access>) {
+        let first_version = accesses.iter().find(|access| access.operation.begins());
+        let Some(upload) = first_version.filter(|access| access.operation == LoggedOperation::Put)
+        else {
+            return;
+        };
+
+        // An object has the time at which its upload began, which is earlier than its line in the log.
+        let before_s = self.first_s.min(upload.at_s().saturating_sub(LAG_S));
+        let listed = self.replaced.get(&object).copied().or(self.listed(object));
+        let Some(listed) = listed.filter(|listed| listed.is_from_before(before_s)) else { return };
+
+        let seen =
+            Access::new(listed.written_s.unwrap_or_default(), object, LoggedOperation::Listed, 0);
+        accesses.insert(0, seen.with_bytes(Some(listed.size_bytes), None));
+        self.added += 1;
     }
 
     /// Whether an inventory from `listed_s` should have an object with these accesses, and does not.

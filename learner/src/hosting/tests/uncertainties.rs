@@ -158,3 +158,41 @@ fn a_move_pays_for_the_later_expiration_of_its_copies() {
     let expected = 1000.0 * 0.015 * 300.0 / 30.0;
     assert!(((expiring - exit_fee("")) / expected - 1.0).abs() < 0.01, "{expiring}");
 }
+
+#[test]
+fn an_upload_is_growth_unless_an_inventory_has_its_key_from_before_the_log() {
+    let advice = |inventory: String| {
+        let uploads = (0..120).map(|day| {
+            line(day, &format!("data/{day}"), "PUT", TB) + &line(day + 1, "index", "GET", 1)
+        });
+        let inventory = format!("Bucket,Key,Size,LastModifiedDate,StorageClass\n{inventory}");
+        let log = read_with_inventory(&String::from_iter(uploads), &inventory);
+        Simulation::with_rules(books::builtin(), log, "").advice
+    };
+    let rows = |days_before: u64| {
+        let row = |day| {
+            format!(
+                "b,data/{day},{TB},{}T00:00:00Z,STANDARD\n",
+                Date::of_day(START_S / DAY_S + day - days_before)
+            )
+        };
+        String::from_iter((0..120).map(row))
+    };
+
+    let growing = advice(rows(0));
+    let action = &growing.actions[0];
+    assert!(action.is_at_most && action.details.contains("keeps growing"), "{action:?}");
+
+    let constant_usd = 120.0 * TB as f64 / GIB as f64 * 0.023;
+    for inventory in [rows(120), rows(120) + &rows(0), rows(0) + &rows(120)] {
+        let advice = advice(inventory);
+        let forecast_usd = advice.outlook.month().cost_nanousd as f64 / 1e9;
+
+        assert!(
+            (advice.paid.month_nanousd as f64 / 1e9 / constant_usd - 1.0).abs() < 0.03,
+            "{:?}",
+            advice.paid
+        );
+        assert!((forecast_usd / constant_usd - 1.0).abs() < 0.15, "{forecast_usd}");
+    }
+}

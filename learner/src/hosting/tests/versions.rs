@@ -581,3 +581,26 @@ fn an_expiration_within_the_minimum_storage_duration_saves_nothing() {
         &inputs,
     );
 }
+
+#[test]
+fn recommended_rules_at_google_leave_short_lived_noncurrent_versions_alone() {
+    let mut versions = dumps(120, 14.0);
+    versions.push(Version {
+        key: "static".to_owned(),
+        size_bytes: 20 * TB,
+        written: -600.0,
+        ..Version::default()
+    });
+
+    let book = books::named("gcs-us-central1").unwrap();
+    let rules = json!({ "rule": [{ "action": { "type": "Delete" }, "condition": { "daysSinceNoncurrentTime": 14 } }] });
+    let simulation =
+        Simulation::with_rules(book, Inputs::of_days(120).read(&versions), &rules.to_string());
+    assert!(!simulation.advice.rules.is_empty());
+
+    let hosting = simulation.compare(&Assumptions::default());
+    let saving = storage(&hosting, option::STAY) - storage(&hosting, option::LIFECYCLE_RULES);
+    let on_current =
+        simulation.advice.logged.unwrap().rules_saving_nanousd as f64 / 1e9 * MONTH_DAYS / 120.0;
+    assert_near(saving, on_current, "the saving on all versions");
+}
