@@ -24,6 +24,7 @@ use vaultaire_proto::row::replication::{Receipt, Remote};
 use vaultaire_proto::{BucketName, ClusterId, TimeMs};
 
 use self::objects::OpenUploads;
+use self::objects::search::RecentReplicas;
 use super::connection::{Connection, Response, Unsigned, refusal, whole};
 use super::{Payload, Region, RegionError};
 use crate::backend::ByteStream;
@@ -53,6 +54,7 @@ pub struct ForeignStore {
     ids: Mutex<BTreeMap<BucketName, (u64, Instant)>>,
     versioned: Mutex<BTreeMap<BucketName, Instant>>,
     uploads: OpenUploads,
+    recent: RecentReplicas,
     profile: Profile,
     /// Whether the default encryption of each bucket uses a KMS key, and when that was read.
     kms_defaults: Mutex<BTreeMap<BucketName, (bool, Instant)>>,
@@ -79,6 +81,7 @@ impl ForeignStore {
             ids: Mutex::default(),
             versioned: Mutex::default(),
             uploads: OpenUploads::default(),
+            recent: RecentReplicas::default(),
             profile: Profile::new(Provider::of_url(&remote.url)),
             kms_defaults: Mutex::default(),
             omits_encryption: remote.omits_encryption,

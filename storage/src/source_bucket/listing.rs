@@ -56,6 +56,17 @@ pub(super) struct FolderPage {
     pub token: Option<String>,
 }
 
+/// What a page of a listing of versions has of one key.
+#[derive(Debug)]
+pub(crate) struct KeyPage {
+    /// The IDs of its data versions.
+    pub ids: Vec<String>,
+    /// Whether the page has a version or a delete marker of the key.
+    pub has_key: bool,
+    /// The markers of the next page, if that may have more.
+    pub next: Option<Markers>,
+}
+
 /// The parameters that a page begins after.
 pub(crate) type Markers = Vec<(&'static str, String)>;
 
@@ -230,12 +241,8 @@ pub(crate) fn parse(document: &[u8], scope: Scope<'_>) -> Result<Page, SourceErr
     Ok((page, next_markers(document, scope)?))
 }
 
-/// The IDs of one key's data versions in a page, and the markers of the next page if that may have more. The key must
-/// be the listing's prefix, so that its versions come first.
-pub(crate) fn version_ids(
-    document: &[u8],
-    key: &str,
-) -> Result<(Vec<String>, Option<Markers>), SourceError> {
+/// The key must be the listing's prefix, so that its versions come first.
+pub(crate) fn version_ids(document: &[u8], key: &str) -> Result<KeyPage, SourceError> {
     let decoded = key_decoder(document)?;
     let mut ids = Vec::new();
     let mut has_ended = false;
@@ -249,8 +256,11 @@ pub(crate) fn version_ids(
         }
     }
 
+    let marked = texts(document, &["DeleteMarker", "Key"])?;
+    let has_key = !ids.is_empty() || marked.into_iter().any(|listed| decoded(listed) == key);
+
     let next = next_markers(document, Scope::AllVersions)?;
-    Ok((ids, next.filter(|_| !has_ended)))
+    Ok(KeyPage { ids, has_key, next: next.filter(|_| !has_ended) })
 }
 
 /// MinIO omits metadata that the access key may not read. Releases without `Internal` may omit the encryption.

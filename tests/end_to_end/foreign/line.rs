@@ -13,12 +13,16 @@ pub enum Fate {
     IsDelayed,
     /// It is answered with this status and code, as by a store that does not know something in it.
     IsRefused(u16, &'static str),
+    /// It succeeds with this body, and does not reach the store.
+    IsAnswered(&'static str),
 }
 
 #[derive(Default)]
 struct State {
     /// Each for the first request whose head has this text.
     fates: Vec<(String, Fate)>,
+    /// Each for all requests whose heads have this text.
+    lasting_fates: Vec<(String, Fate)>,
     heads: Vec<String>,
     delayed: Vec<Vec<u8>>,
 }
@@ -49,9 +53,15 @@ impl Line {
         self.state().fates.push((text.to_owned(), fate));
     }
 
-    /// Withdraws the fates that no request has met yet.
+    pub fn doom_all(&self, text: &str, fate: Fate) {
+        self.state().lasting_fates.push((text.to_owned(), fate));
+    }
+
+    /// Withdraws the lasting fates, and those that no request has met yet.
     pub fn spare_all(&self) {
-        self.state().fates.clear();
+        let mut state = self.state();
+        state.fates.clear();
+        state.lasting_fates.clear();
     }
 
     /// How many requests had this text in their heads.
@@ -87,8 +97,10 @@ impl Line {
         let fate = {
             let mut state = self.state();
             let place = state.fates.iter().position(|(text, _)| head.contains(text));
+            let lasting = state.lasting_fates.iter().find(|(text, _)| head.contains(text));
+            let lasting = lasting.map(|(_, fate)| *fate);
             state.heads.push(head);
-            place.map(|place| state.fates.remove(place).1)
+            place.map(|place| state.fates.remove(place).1).or(lasting)
         };
         let answer = match fate {
             None => self.ask(&request).await?,
@@ -99,6 +111,9 @@ impl Line {
             }
             Some(Fate::IsRefused(status, code)) => {
                 format!("HTTP/1.1 {status} No\r\nconnection: close\r\n\r\n<Error><Code>{code}</Code></Error>").into_bytes()
+            }
+            Some(Fate::IsAnswered(body)) => {
+                format!("HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{body}").into_bytes()
             }
         };
         client.write_all(&answer).await.ok()

@@ -75,6 +75,27 @@ impl RemoteObject {
             legal_hold: text(LEGAL_HOLD) == Some("ON"),
         }
     }
+
+    pub(super) fn is_replica_of(&self, version: &Version) -> bool {
+        self.origin == Some((version.id, version.modified))
+    }
+
+    /// Whether this is another client's object that is accepted in the place of a replica.
+    pub(super) fn is_copy_of(&self, version: &Version) -> bool {
+        let is_later = self.origin.is_none() && self.modified > version.modified;
+        is_later && self.has_content_of(version) || self.is_original_of(version)
+    }
+
+    pub(super) fn has_content_of(&self, version: &Version) -> bool {
+        let etags = [version.etag, unencrypted_etag(version)];
+        ETag::parse(&self.etag).is_ok_and(|etag| etags.contains(&etag))
+    }
+
+    /// Whether the destination is a cluster that has replicated this object here, as that version.
+    fn is_original_of(&self, version: &Version) -> bool {
+        let mut metadata = version.attributes.user_metadata.iter();
+        metadata.any(|(name, id)| name == ID && Some(id) == self.version.as_ref())
+    }
 }
 
 impl Standing {
@@ -85,8 +106,6 @@ impl Standing {
             (Some(far), VersionEntry::Object(version)) => (far, Some(version)),
             (Some(far), VersionEntry::DeleteMarker(_)) => (far, None),
         };
-        let metadata = version.iter().flat_map(|version| &version.attributes.user_metadata);
-        let mut copied_from = metadata.filter(|(name, _)| name == ID).map(|(_, id)| id);
         let (own, modified) = (entry.id(), entry.modified());
         match far.origin {
             Some(origin) if origin == (own, modified) => Self::Same,
@@ -95,18 +114,14 @@ impl Standing {
                 Self::Ahead
             }
             // Otherwise two clusters that replicate to each other as plain S3 would resend it for ever.
-            _ if copied_from.any(|id| Some(id) == far.version.as_ref()) => Self::Ahead,
+            _ if version.is_some_and(|version| far.is_original_of(version)) => Self::Ahead,
             _ if far.version == Some(own.to_string())
                 && far.modified.0 / 1000 == modified.0 / 1000 =>
             {
                 Self::Itself
             }
             None if far.modified > modified => {
-                let has_same_content = |version: &Version| {
-                    let etags = [version.etag, unencrypted_etag(version)];
-                    ETag::parse(&far.etag).is_ok_and(|etag| etags.contains(&etag))
-                };
-                match version.is_some_and(has_same_content) {
+                match version.is_some_and(|version| far.has_content_of(version)) {
                     true => Self::Ahead,
                     false => Self::Overwritten,
                 }

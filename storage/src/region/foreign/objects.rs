@@ -1,6 +1,9 @@
 //! The S3 requests that replicate one key to a third-party S3 service. The only DELETEs are one without a
 //! version ID, which adds a delete marker, and one that aborts a multipart upload.
 
+mod attributes;
+pub mod search;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -13,23 +16,17 @@ use parking_lot::Mutex;
 use quick_xml::escape::escape;
 use serde::Deserialize;
 use vaultaire_proto::object::Version;
-use vaultaire_proto::object::guards::RetentionMode;
 use vaultaire_proto::region::Replica;
 use vaultaire_proto::{BucketName, ObjectKey, TimeMs, VersionId};
 
-use super::description::{
-    self, ENCRYPTION, KMS_KEY, RemoteObject, TAGGING, mode_text, set, time_text,
-};
+use super::description::{self, ENCRYPTION, KMS_KEY, RemoteObject, TAGGING, set};
 use super::{Call, ForeignStore, escaped, failure, parsed, refused};
 use crate::provider::Support;
 use crate::region::{Payload, RegionError};
-use crate::source_bucket::listing::{self, Markers};
 
 /// How many interrupted multipart uploads are remembered for resuming. Others start again.
 const OPEN_UPLOADS_MAX: usize = 1000;
-/// The search for a noncurrent replica reads at most this many pages of a listing, with a HEAD for each version.
-const SEARCH_PAGES_MAX: usize = 10;
-const SEARCH_PAGE_SIZE: &str = "100";
+const DELETE_MARKER: &str = "x-amz-delete-marker";
 const NAMESPACE: &str = r#"xmlns="http://s3.amazonaws.com/doc/2006-03-01/""#;
 
 /// Open multipart uploads, by the request path of their key.
@@ -52,6 +49,14 @@ pub enum Condition<'a> {
     Object(&'a RemoteObject),
 }
 
+/// What a HEAD finds under a key.
+#[derive(Debug, PartialEq, Eq)]
+enum Current {
+    Object(RemoteObject),
+    DeleteMarker,
+    Nothing,
+}
+
 #[derive(Debug)]
 pub struct Upload {
     id: String,
@@ -69,6 +74,15 @@ pub(super) struct Begun {
     /// The algorithm that the response names. Empty: none.
     #[serde(skip)]
     pub encryption: String,
+}
+
+impl Current {
+    fn object(self) -> Option<RemoteObject> {
+        match self {
+            Self::Object(object) => Some(object),
+            Self::DeleteMarker | Self::Nothing => None,
+        }
+    }
 }
 
 impl Upload {
@@ -137,11 +151,18 @@ impl RemoteKey<'_> {
 
     /// `None`: the key has no object, or a delete marker hides it.
     pub async fn head(&self) -> Result<Option<RemoteObject>, RegionError> {
+        Ok(self.current().await?.object())
+    }
+
+    async fn current(&self) -> Result<Current, RegionError> {
         let answer =
             self.store.send(&self.path, Call { method: Method::HEAD, ..Call::default() }).await?;
+        let is_marker = answer.headers().get(DELETE_MARKER).is_some_and(|value| value == "true");
+
         match answer.status() {
-            StatusCode::OK => Ok(Some(RemoteObject::of(answer.headers()))),
-            StatusCode::NOT_FOUND => Ok(None),
+            StatusCode::OK => Ok(Current::Object(RemoteObject::of(answer.headers()))),
+            StatusCode::NOT_FOUND if is_marker => Ok(Current::DeleteMarker),
+            StatusCode::NOT_FOUND => Ok(Current::Nothing),
             StatusCode::FORBIDDEN => Err(refused(
                 "AccessDenied",
                 "HEAD is denied; the key needs s3:GetObject and s3:ListBucket",
@@ -149,69 +170,6 @@ impl RemoteKey<'_> {
             StatusCode::BAD_REQUEST => {
                 Err(refused("InvalidArgument", "HEAD of this key is a bad request"))
             }
-            status => Err(failure(status, b"")),
-        }
-    }
-
-    /// The newest replica of a version, whether or not it is current. `None`: the store has none.
-    pub async fn find_replica(
-        &self,
-        version: &Version,
-    ) -> Result<Option<RemoteObject>, RegionError> {
-        let mut markers = Markers::new();
-        for _ in 0..SEARCH_PAGES_MAX {
-            let (ids, next) = self.version_ids(&markers).await?;
-            for id in ids {
-                let found = self.head_version(id).await?;
-                let replica =
-                    found.filter(|far| far.origin == Some((version.id, version.modified)));
-                if replica.is_some() {
-                    return Ok(replica);
-                }
-            }
-
-            let Some(next) = next else { return Ok(None) };
-            markers = next;
-        }
-
-        Err(refused("InvalidRequest", "the key has too many versions to find a noncurrent replica"))
-    }
-
-    async fn version_ids(
-        &self,
-        markers: &Markers,
-    ) -> Result<(Vec<String>, Option<Markers>), RegionError> {
-        let mut query = vec![
-            ("encoding-type", "url"),
-            ("max-keys", SEARCH_PAGE_SIZE),
-            ("prefix", self.key.as_str()),
-            ("versions", ""),
-        ];
-        query.extend(markers.iter().map(|(name, value)| (*name, value.as_str())));
-
-        let document = match self.store.document(&self.bucket, &query).await {
-            Err(RegionError::Refused { code, .. }) if code == "AccessDenied" => {
-                return Err(noncurrent_denied());
-            }
-            document => document?,
-        };
-        listing::version_ids(&document, self.key.as_str())
-            .map_err(|_| RegionError::Garbled("its listing of versions is not valid".to_owned()))
-    }
-
-    /// `None`: the version was removed since it was listed, or another client has written it with SSE-C.
-    async fn head_version(&self, id: String) -> Result<Option<RemoteObject>, RegionError> {
-        let query = &[("versionId", id.as_str())];
-        let call = Call { method: Method::HEAD, query, ..Call::default() };
-        let answer = self.store.send(&self.path, call).await?;
-
-        match answer.status() {
-            // Without its ID, an update would change the current version.
-            StatusCode::OK => {
-                Ok(Some(RemoteObject { version: Some(id), ..RemoteObject::of(answer.headers()) }))
-            }
-            StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => Ok(None),
-            StatusCode::FORBIDDEN => Err(noncurrent_denied()),
             status => Err(failure(status, b"")),
         }
     }
@@ -319,58 +277,6 @@ impl RemoteKey<'_> {
         }
     }
 
-    /// Updates a replica to the version's current tags, and to its Object Lock settings where those are stronger.
-    pub async fn update(
-        &self,
-        far: &RemoteObject,
-        version: &Version,
-        now: TimeMs,
-    ) -> Result<(), RegionError> {
-        let (tags, guards) = (&version.attributes.tags, &version.attributes.guards);
-        if self.store.needs_tags_of(version) {
-            let tag = |(key, value): &(String, String)| {
-                format!("<Tag><Key>{}</Key><Value>{}</Value></Tag>", escape(key), escape(value))
-            };
-            let tags = format!("<TagSet>{}</TagSet>", tags.iter().map(tag).collect::<String>());
-            self.put_document(far, "tagging", document("Tagging", &tags)?).await?;
-        }
-        if let Some(mut retention) =
-            version.shared_retention().filter(|retention| retention.until > now)
-        {
-            if let Some(theirs) = far.retention.filter(|theirs| theirs.until > now) {
-                retention.until = retention.until.max(theirs.until);
-                if theirs.mode == RetentionMode::Compliance {
-                    retention.mode = theirs.mode;
-                }
-            }
-            if Some(retention) != far.retention {
-                let (mode, until) = (mode_text(retention.mode), time_text(retention.until));
-                let inner =
-                    format!("<Mode>{mode}</Mode><RetainUntilDate>{until}</RetainUntilDate>");
-                self.put_document(far, "retention", document("Retention", &inner)?).await?;
-            }
-        }
-        if guards.legal_hold && !far.legal_hold {
-            self.put_document(far, "legal-hold", document("LegalHold", "<Status>ON</Status>")?)
-                .await?;
-        }
-        Ok(())
-    }
-
-    /// The store's version ID keeps a delayed request from changing a newer version.
-    async fn put_document(
-        &self,
-        far: &RemoteObject,
-        resource: &str,
-        (headers, document): (HeaderMap, Bytes),
-    ) -> Result<(), RegionError> {
-        let version = far.version.as_deref().map(|id| ("versionId", id));
-        let query: Vec<_> = std::iter::once((resource, "")).chain(version).collect();
-        self.call(Call { method: Method::PUT, query: &query, headers, document, payload: None })
-            .await
-            .map(drop)
-    }
-
     /// Starts an upload and aborts it, which shows how the store takes the key and the headers.
     pub(super) async fn try_upload(&self, headers: HeaderMap) -> Result<Begun, RegionError> {
         let begun = self.create_upload(headers).await?;
@@ -408,11 +314,6 @@ impl RemoteKey<'_> {
             outcome => outcome,
         }
     }
-}
-
-fn noncurrent_denied() -> RegionError {
-    let why = "to update a noncurrent replica, the key needs s3:ListBucketVersions and s3:GetObjectVersion";
-    refused("AccessDenied", why)
 }
 
 /// The next steps for an operator if a store does not implement something in a request.

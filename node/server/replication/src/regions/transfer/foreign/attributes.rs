@@ -6,6 +6,7 @@ use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::link::Unsent;
 use vaultaire_storage::region::foreign::ForeignStore;
 use vaultaire_storage::region::foreign::description::{RemoteObject, Standing};
+use vaultaire_storage::region::foreign::objects::search::Found;
 
 use super::{RowTransfer, TransferError};
 use crate::regions::board::TransferOutcome;
@@ -41,18 +42,31 @@ impl RowTransfer<'_> {
         self.update_noncurrent().await
     }
 
-    /// Updates the replica of a version that is not the destination's current one.
+    /// Updates the replica of a version that is not the destination's current one, or locks a copy in its place.
     pub(super) async fn update_noncurrent(&self) -> Result<(), TransferError> {
         let row = &self.parcel.row;
         let Some(version) = self.transfer.tagged_or_locked(self.store, row).await? else {
             return Ok(());
         };
-        if let Some(replica) = self.far.find_replica(&version).await? {
-            return self.update(Some(&replica), &VersionEntry::Object(version)).await;
+
+        let now = self.transfer.proposer.clock().now();
+        match self.far.find_replica(&version).await? {
+            Found::Replica(replica) => {
+                return self.update(Some(&replica), &VersionEntry::Object(version)).await;
+            }
+            // Its tags belong to the client that wrote it.
+            Found::Copy(copy) => {
+                self.confirm_lead().await?;
+                return match self.far.lock(&copy, &version, now).await {
+                    Ok(()) => Ok(()),
+                    Err(error) => Err(self.after(TransferError::There(error)).await),
+                };
+            }
+            Found::Nothing => {}
         }
 
         // Tags mean nothing without the version, but a client that sets a lock relies on its protection.
-        if is_locked(&version, self.transfer.proposer.clock().now()) {
+        if is_locked(&version, now) {
             let remote = &self.transfer.remote;
             let why = format!(
                 "{remote} has no replica of this version to lock, and it cannot be added below a \

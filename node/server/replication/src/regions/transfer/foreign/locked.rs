@@ -7,6 +7,7 @@ use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::row::link::Unsent;
 use vaultaire_proto::{CatalogError, Consistency};
 use vaultaire_storage::region::foreign::description::RemoteObject;
+use vaultaire_storage::region::foreign::objects::search::Found;
 
 use super::step::Goal;
 use super::{RowTransfer, TransferError, WriteOrder};
@@ -23,40 +24,56 @@ impl RowTransfer<'_> {
         newest: &Unsent,
         current: &mut Option<RemoteObject>,
     ) -> Result<Option<TransferOutcome>, TransferError> {
-        // A delete marker there does not show which versions it hides.
-        let may_be_hidden = current.is_none();
         let mut own_refusal = None;
 
+        // A delete marker there does not show which versions it hides. All are looked up before the first upload,
+        // since a store that does not list the key can show their absence only while the key has no version.
+        let mut missing = Vec::new();
         for row in self.awaited_below(newest, current.as_ref()).await? {
-            let sending = async {
-                if may_be_hidden && !self.lacks_locked(&row).await? {
-                    return Ok(());
-                }
-
-                self.reach(Goal::Locked(&row), current.clone()).await?;
-                Ok(())
-            };
-            let outcome = match sending.await {
-                Ok(()) => TransferOutcome::Arrived,
-                Err(TransferError::Here(outcome)) => outcome,
-                Err(TransferError::There(error)) => self.transfer.foreign_outcome(error),
-            };
-
-            match outcome {
-                TransferOutcome::Arrived => {}
-                TransferOutcome::Refused(_) if row.version == self.parcel.row.version => {
-                    own_refusal = Some(outcome);
-                }
-                TransferOutcome::Refused(_) => {}
-                TransferOutcome::Missing
-                | TransferOutcome::Wanted
-                | TransferOutcome::Blocked(_)
-                | TransferOutcome::Full(_)
-                | TransferOutcome::Failed(_) => return Err(outcome.into()),
+            let lacks = if current.is_none() { self.lacks_locked(&row).await } else { Ok(true) };
+            match lacks {
+                Ok(true) => missing.push(row),
+                Ok(false) => {}
+                Err(error) => self.note_refusal(&row, error, &mut own_refusal)?,
             }
+        }
+
+        self.far.remember(current.as_ref());
+        for row in missing {
+            if let Err(error) = self.reach(Goal::Locked(&row), current.clone()).await {
+                self.note_refusal(&row, error, &mut own_refusal)?;
+            }
+
             *current = self.far.head().await?;
+            self.far.remember(current.as_ref());
         }
         Ok(own_refusal)
+    }
+
+    /// Returns any error but a refusal, so that no newer version overtakes one that can still be sent.
+    fn note_refusal(
+        &self,
+        row: &Unsent,
+        error: TransferError,
+        own_refusal: &mut Option<TransferOutcome>,
+    ) -> Result<(), TransferOutcome> {
+        let outcome = match error {
+            TransferError::Here(outcome) => outcome,
+            TransferError::There(error) => self.transfer.foreign_outcome(error),
+        };
+
+        match outcome {
+            TransferOutcome::Refused(_) if row.version == self.parcel.row.version => {
+                *own_refusal = Some(outcome);
+            }
+            TransferOutcome::Arrived | TransferOutcome::Refused(_) => {}
+            TransferOutcome::Missing
+            | TransferOutcome::Wanted
+            | TransferOutcome::Blocked(_)
+            | TransferOutcome::Full(_)
+            | TransferOutcome::Failed(_) => return Err(outcome),
+        }
+        Ok(())
     }
 
     /// Whether the row's version was locked after it was skipped, and no current object there is in its way.
@@ -64,14 +81,15 @@ impl RowTransfer<'_> {
         Ok(self.far.head().await?.is_none() && self.lacks_locked(&self.parcel.row).await?)
     }
 
-    /// Whether a version is locked, and has no replica at the destination.
+    /// Whether a version is locked, and the destination has neither a replica nor a copy of it.
     async fn lacks_locked(&self, row: &Unsent) -> Result<bool, TransferError> {
         let Some(VersionEntry::Object(version)) = self.transfer.find(row, false).await? else {
             return Ok(false);
         };
 
         let now = self.transfer.proposer.clock().now();
-        Ok(is_locked(&version, now) && self.far.find_replica(&version).await?.is_none())
+        Ok(is_locked(&version, now)
+            && matches!(self.far.find_replica(&version).await?, Found::Nothing))
     }
 
     /// The locked versions between `current` and `newest` that are still to be replicated, oldest first.

@@ -12,7 +12,7 @@ use vaultaire_storage::region::foreign::description::{RemoteObject, Standing};
 
 use super::{RowTransfer, TransferError, WriteOrder};
 use crate::regions::board::TransferOutcome;
-use crate::regions::newest::Search;
+use crate::regions::newest::{Search, is_locked};
 
 /// The version that a write is to make current at the destination.
 #[derive(Clone, Copy)]
@@ -74,6 +74,9 @@ impl RowTransfer<'_> {
         let is_object = matches!(entry, VersionEntry::Object(_));
         let is_replica = current.is_some_and(|object| object.origin.is_some());
         let is_changed = !row.is_whole || row.revision > 0;
+        let now = self.transfer.proposer.clock().now();
+        let has_lock = matches!(&entry, VersionEntry::Object(version) if is_locked(version, now));
+
         let why = match Standing::of(current, &entry) {
             Standing::Behind => return Ok(Step::Write(reached, change_to(row, entry))),
             Standing::Ahead if is_object && self.is_erased(current).await? => {
@@ -86,8 +89,8 @@ impl RowTransfer<'_> {
                 self.update(current, &entry).await?;
                 return Ok(Step::Done(reached));
             }
-            // Another client's copy of the same object stands for the version, until that changes.
-            Standing::Ahead if is_own && (is_replica || is_changed) => {
+            // Another client's copy of the same object stands for the version, but needs its lock.
+            Standing::Ahead if is_own && (is_replica || is_changed || has_lock) => {
                 self.update_noncurrent().await?;
                 return Ok(Step::Done(reached));
             }
