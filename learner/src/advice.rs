@@ -66,6 +66,7 @@ use crate::invoice::{Charge, Comparison, Invoice};
 use crate::lifecycle::change::Change;
 use crate::lifecycle::{Lifecycle, json};
 use crate::logs::Log;
+use crate::logs::listings::UNNAMED_BUCKET;
 use crate::logs::read_stats::ReadStats;
 use crate::objects::history::Window;
 use crate::options::Options;
@@ -257,6 +258,16 @@ impl Advice {
         if present.is_of_one && buckets.len() > 1 {
             return Err(Error::RulesOfOne { buckets: buckets.len() });
         }
+        if let Some((described, bucket)) = present.described_bucket.as_ref().zip(buckets.first())
+            && described != bucket
+            && bucket != UNNAMED_BUCKET
+        {
+            return Err(Error::RulesOfOther {
+                described: described.clone(),
+                bucket: bucket.clone(),
+            });
+        }
+
         let rules_provider = Provider::of(book).filter(|_| options.mover == Mover::Provider);
         let is_cold = |(class, _): &(&str, u64)| present::tier_of(book, class) != book.hot;
         let has_cold_objects = classes.iter().any(is_cold) || noncurrent_versions.has_cold_versions;

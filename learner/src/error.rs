@@ -195,6 +195,10 @@ pub enum Error {
     )]
     RulesOfOne { buckets: usize },
     #[error(
+        "--lifecycle describes the bucket {described:?}, and the log or the inventory is of {bucket:?}: fetch the rules of that bucket"
+    )]
+    RulesOfOther { described: String, bucket: String },
+    #[error(
         "the inputs are of the Azure storage accounts {first:?} and {second:?}, and each needs its own lifecycle policy: give the log and the inventory of one account at a time"
     )]
     TwoAccounts { first: String, second: String },

@@ -8,11 +8,13 @@ use serde::Serialize;
 use crate::advice::Advice;
 use crate::advice::besides::{Beside, BesideKind};
 use crate::advice::noncurrent::NoncurrentVersions;
+use crate::advice::table::FolderRule;
 use crate::advice::warnings::uncertainty_in_words;
 use crate::lifecycle::change::UPLOAD_DAYS;
 use crate::lifecycle::commands::quoted;
 use crate::options::{Invocation, Options};
 use crate::provider::Provider;
+use crate::report::per_month;
 use crate::text::{money, size};
 
 /// Commands are spelt out for this many buckets.
@@ -141,8 +143,7 @@ impl Writer<'_> {
         details.extend(
             uncertainty_in_words(&advice.uncertainties).map(|sentence| format!(" {sentence}")),
         );
-        let assumes_growth =
-            advice.logged.is_some() && month.cost_nanousd * 2 > advice.paid.month_nanousd * 3;
+        let assumes_growth = self.relies_on_growth();
         if assumes_growth {
             details += " The forecast assumes that the data keeps growing as in the log. If uploads replace \
                         objects from before the log, add an inventory from its start.";
@@ -162,6 +163,21 @@ impl Writer<'_> {
             commands: self.set_rules(None),
             is_at_most: has_wide_range || assumes_growth || !advice.uncertainties.is_empty(),
             ..Action::new(ActionKind::Rules, title, month.saving_nanousd, details)
+        })
+    }
+
+    /// Whether more than a third of the saving is under prefixes whose forecast cost exceeds the logged one by half.
+    fn relies_on_growth(&self) -> bool {
+        let advice = self.advice;
+        let Some(logged) = &advice.logged else { return false };
+
+        let is_growing = |row: &&FolderRule| {
+            row.coming_cost_nanousd * 2 > per_month(row.today_nanousd, logged.days()) * 3
+        };
+        [&advice.rules, &advice.folders].into_iter().any(|rows| {
+            let saving: i128 =
+                rows.iter().filter(is_growing).map(|row| row.coming_saving_nanousd).sum();
+            saving * 3 > advice.outlook.month().saving_nanousd.max(0)
         })
     }
 
@@ -248,16 +264,36 @@ impl Writer<'_> {
             details += &format!(" Note that {overridden}.");
         }
 
+        // Pasted commands must not override a retention that the inputs do not show.
+        let commands = if change.versions_days.is_none() && !change.present.is_given {
+            details += &format!(
+                " The commands only fetch the current rules and repeat the estimate. Unless those keep \
+                 versions for longer, it then prints the commands with --keep-versions {days}."
+            );
+            self.repeat_with_current_rules()
+        } else {
+            self.set_rules(change.versions_days.is_none().then_some(days))
+        };
+
         // A current rule may already expire some of the versions, for example by their tags.
         let has_selective_rule =
             change.present.rules.iter().any(|rule| rule.selected_versions_days.is_some());
         let title = format!("Delete {}", Beside::of_noncurrent(expirable).in_words());
 
         (expirable.versions > 0).then(|| Action {
-            commands: self.set_rules(change.versions_days.is_none().then_some(days)),
+            commands,
             is_at_most: has_selective_rule || undated_bytes > 0 || !shows_locks,
             ..Action::new(ActionKind::NoncurrentVersions, title, expirable.month_nanousd, details)
         })
+    }
+
+    fn repeat_with_current_rules(&self) -> Vec<String> {
+        let Invocation { inputs, options, .. } = self.invocation;
+
+        vec![
+            format!("{} > {PRESENT_PATH}", self.fetch_rules(self.is_one_file())),
+            format!("{inputs}{options} --lifecycle {PRESENT_PATH} --policies none"),
+        ]
     }
 
     fn buckets(&self) -> impl Iterator<Item = &str> {

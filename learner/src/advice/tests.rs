@@ -272,7 +272,8 @@ fn an_inventory_alone_tells_what_nobody_reading_would_save() {
     assert_eq!(told(&advice), ["films/: INTELLIGENT_TIERING at once"]);
     let kinds: Vec<ActionKind> = advice.actions.iter().map(|action| action.what).collect();
     assert_eq!(kinds, [ActionKind::NoncurrentVersions, ActionKind::Rules]);
-    assert!(advice.actions[0].commands[1].contains("--keep-versions 30"));
+    assert!(advice.actions[0].details.contains("--keep-versions 30"));
+    assert!(advice.actions[0].commands[1].ends_with("--lifecycle present.json --policies none"));
     assert!(!advice.rules_json().unwrap().contains("Noncurrent"), "nothing is deleted unasked");
 }
 

@@ -171,7 +171,7 @@ impl<'a> Present<'a> {
         (tier != self.book.hot).then_some(tier)
     }
 
-    /// The tier in which the listed objects beside an unlisted version were written. `due` has its transitions.
+    /// The tier in which the listed objects beside a version were written. `due` has its transitions.
     fn usual_upload_tier(
         &self,
         facts: &ObjectFacts<'_>,
@@ -223,11 +223,11 @@ impl<'a> Present<'a> {
                 || due.iter().any(|step| step.tier == tier && is_in_time(step))
         };
         // If nothing moves objects to the class of the inventory, they are written there.
+        let usual = self.usual_upload_tier(facts, life, &due);
+        let usual = usual.filter(|tier| told().all(|step| step.tier != *tier));
         let uploaded = match listed {
-            Some(tier) => Some(tier).filter(|tier| !is_moved_there(*tier)),
-            None => self
-                .usual_upload_tier(facts, life, &due)
-                .filter(|tier| told().all(|step| step.tier != *tier)),
+            Some(tier) => Some(tier).filter(|tier| usual == Some(*tier) || !is_moved_there(*tier)),
+            None => usual,
         };
         let uploaded = uploaded.unwrap_or(book.hot);
         // An object that no inventory dates may have moved before the log.

@@ -3,13 +3,14 @@
 
 use std::collections::BTreeMap;
 
+use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::bill::stored::Replayed;
 use crate::hosting::charges::MONTH_DAYS;
-use crate::hosting::option::HostingOption;
+use crate::hosting::option::{Feature, HostingOption, Kind};
 use crate::objects::history::Window;
-use crate::text::{days, size};
+use crate::text::{days, dollars, size};
 
 /// Less than this share of an average or a saving is a notable drop.
 pub const NOTABLE_SHARE: f64 = 2.0 / 3.0;
@@ -20,10 +21,23 @@ const RECENT_DAYS_MIN: u64 = 35;
 /// A burst takes at most this time, and a quarter of the log.
 const BURST_DAYS_MAX: u64 = 7;
 
+/// The reads of this time stand for those after data has moved to colder classes.
+const LAST_DAYS: u64 = 14;
+
+/// The monthly storage cost of a way of staying: on average, and at the end of the log.
+#[derive(Clone, Copy, Debug)]
+pub struct StorageCosts {
+    pub feature: Feature,
+    pub average_nanousd: f64,
+    pub final_nanousd: f64,
+}
+
 /// A future in which only a share of each cost of the log remains.
 #[derive(Clone, Debug)]
 pub struct Scenario {
     storage_share: f64,
+    /// For these ways of staying, it replaces `storage_share`.
+    staying_shares: Vec<(Feature, f64)>,
     /// Of requests and egress.
     traffic_share: f64,
     /// The text continues "because".
@@ -47,7 +61,12 @@ impl Scenario {
     /// The monthly cost of an option. Its servers cost the same in any case.
     pub fn month_nanousd(&self, option: &HostingOption) -> i128 {
         let costs = option.costs;
-        let storage = costs.storage_nanousd as f64 * self.storage_share;
+        let own_share = self.staying_shares.iter().find(|(own, _)| {
+            matches!(option.kind, Kind::Feature(feature) | Kind::Cache { feature, .. } if feature == *own)
+        });
+
+        let storage_share = own_share.map_or(self.storage_share, |(_, share)| *share);
+        let storage = costs.storage_nanousd as f64 * storage_share;
         let traffic = (costs.requests_nanousd + costs.egress_nanousd) as f64 * self.traffic_share;
 
         (storage + traffic) as i128 + costs.servers_nanousd
@@ -107,9 +126,40 @@ impl Trends {
         }
     }
 
-    /// `stored_bytes` is the average of the log.
-    pub fn scenarios(&self, stored_bytes: f64) -> Vec<Scenario> {
-        self.shrinking(stored_bytes).into_iter().chain(self.without_burst()).collect()
+    /// `stored_bytes` is the average of the log, and `final_bytes` its end. `staying` begins with changing nothing.
+    pub fn scenarios(
+        &self,
+        stored_bytes: f64,
+        final_bytes: f64,
+        staying: &[StorageCosts],
+    ) -> Vec<Scenario> {
+        let cooled = self.cooled(final_bytes / stored_bytes, staying);
+        [self.shrinking(stored_bytes), cooled, self.without_burst()].into_iter().flatten().collect()
+    }
+
+    /// The data is in much cheaper classes at the end of the log than on average.
+    fn cooled(&self, bytes_share: f64, staying: &[StorageCosts]) -> Option<Scenario> {
+        let share = |costs: &StorageCosts| costs.final_nanousd / costs.average_nanousd;
+        let unchanged =
+            staying.first().filter(|costs| share(costs) < NOTABLE_SHARE * bytes_share.min(1.0))?;
+
+        let last_days = LAST_DAYS.min(self.window.days());
+        let from_day = (self.window.until_s / DAY_S).saturating_sub(last_days);
+        let last_bytes: u128 =
+            self.read_bytes_by_day.range(from_day..).map(|(_, bytes)| bytes).sum();
+        let all_bytes: u128 = self.read_bytes_by_day.values().sum();
+        let usual_bytes = all_bytes as f64 * last_days as f64 / self.window.days() as f64;
+
+        Some(Scenario {
+            storage_share: bytes_share,
+            staying_shares: staying.iter().map(|costs| (costs.feature, share(costs))).collect(),
+            traffic_share: (last_bytes as f64 / usual_bytes).min(1.0),
+            reason: format!(
+                "colder classes have already lowered the cost of storage from an average of {} a month to {}",
+                dollars(unchanged.average_nanousd as i128),
+                dollars(unchanged.final_nanousd as i128)
+            ),
+        })
     }
 
     /// The data expires or is deleted faster than the recent writes replace it.
@@ -121,6 +171,7 @@ impl Trends {
 
         (share < NOTABLE_SHARE).then(|| Scenario {
             storage_share: share,
+            staying_shares: Vec::new(),
             traffic_share: share,
             reason: format!(
                 "the stored data will fall from {} to an average of {} if writes continue as in the last {}",
@@ -143,6 +194,7 @@ impl Trends {
 
         (burst_bytes * 2 > all_bytes).then(|| Scenario {
             storage_share: 1.0,
+            staying_shares: Vec::new(),
             traffic_share: 1.0 - burst_bytes as f64 / all_bytes as f64,
             reason: format!(
                 "{} of the {} that the log reads fall within {}, and only a longer log can show whether that recurs",
@@ -152,4 +204,23 @@ impl Trends {
             ),
         })
     }
+}
+
+/// The size of a version that outlasts the log, times its storage price at the end.
+pub fn final_price(book: &Book, version: &Replayed) -> u128 {
+    let life = &version.life;
+    let last_step = version.itinerary.steps.last();
+    let tier = &book.tiers[last_step.map(|step| step.tier).or(life.present).unwrap_or(book.hot)];
+
+    let events_s = [last_step.map(|step| step.at_s), life.reads.last().map(|read| read.at_s)];
+    let idle_since_s = events_s.into_iter().flatten().fold(life.idle_since_s, u64::max);
+    let idle_days = life.until_s.saturating_sub(idle_since_s) / DAY_S;
+
+    let native = tier.native.as_ref().filter(|native| life.size_bytes >= native.bytes_min);
+    let reached = native.and_then(|native| {
+        native.steps.iter().rfind(|step| u64::from(step.idle_days) <= idle_days)
+    });
+    let price = reached.map_or(tier.storage, |step| step.storage);
+
+    u128::from(life.size_bytes) * price.0.cast_unsigned()
 }

@@ -11,14 +11,14 @@ use crate::advice::survey::Survey;
 use crate::bill::ledger::Ledger;
 use crate::bill::stored::{Replayed, StoredVersion};
 use crate::error::Error;
-use crate::hosting::charges::MONTH_DAYS;
+use crate::hosting::charges::{MONTH_DAYS, rent};
 use crate::hosting::destination::{self, Destination, MovedVersion, Split};
 use crate::hosting::growth::{self, Growth, Horizon};
 use crate::hosting::next_year::{self, NextYear};
 use crate::hosting::occupancy::Occupancy;
 use crate::hosting::option::Feature;
 use crate::hosting::quantities::{HOUR_S, Quantities, Remaining, Spans, byte_seconds, parts};
-use crate::hosting::scenarios::{Scenario, Trends};
+use crate::hosting::scenarios::{self, Scenario, StorageCosts, Trends};
 use crate::hosting::{Inputs, features};
 use crate::lifecycle::{Lifecycle, due_s};
 use crate::objects::history::{Life, Window};
@@ -71,6 +71,8 @@ struct FeatureSums<'a> {
     weighted_price: u128,
     /// The sum of [`NextYear::cost`].
     next_year: ExactAmount,
+    /// The sum of [`scenarios::final_price`].
+    final_price: u128,
 }
 
 /// The sums of one thread.
@@ -138,13 +140,21 @@ impl<'a> Workload<'a> {
             sums.merge(share);
         }
 
+        let spans = Spans::new(window, log.last_s, &sums.has_reads_by_hour);
         let mut features = Vec::new();
+        let mut staying = Vec::new();
         let mut settled_months = Vec::new();
         for (feature, own) in available.into_iter().zip(&sums.features) {
             let bill = Bill::of(&own.ledger, &log.names)?;
             let noncurrent_year = book.rounded(own.next_year).ok_or(Error::TooLarge)?;
 
             settled_months.extend(settled_month(&bill, window));
+            staying.push(StorageCosts {
+                feature,
+                average_nanousd: (bill.by_kind.storage as f64 * MONTH_DAYS / spans.storage_days)
+                    .max(1.0),
+                final_nanousd: rent(book, NanoUsd(1), own.final_price as f64),
+            });
             features.push(FeatureBill {
                 feature,
                 bill: bill.by_kind,
@@ -153,12 +163,12 @@ impl<'a> Workload<'a> {
             });
         }
 
-        let spans = Spans::new(window, log.last_s, &sums.has_reads_by_hour);
+        let stored_bytes = sums.all.stored_bytes(spans);
         Ok(Self {
             window,
             days: window.days(),
             spans,
-            scenarios: sums.trends.scenarios(sums.all.stored_bytes(spans)),
+            scenarios: sums.trends.scenarios(stored_bytes, sums.remaining.bytes as f64, &staying),
             features,
             settled_month_nanousd: settled_months.into_iter().min(),
             with_expiration: Bill::of(&sums.with_expiration, &log.names)?.by_kind,
@@ -198,6 +208,7 @@ impl<'a> Scan<'a> {
             ledger: survey.ledger(),
             weighted_price: 0,
             next_year: ExactAmount::ZERO,
+            final_price: 0,
         };
 
         Sums {
@@ -234,6 +245,9 @@ impl<'a> Scan<'a> {
             if is_lasting {
                 own.weighted_price +=
                     self.horizon.weighted_price(self.survey.book, life, due(life.from_s));
+            }
+            if !life.has_ended {
+                own.final_price += scenarios::final_price(self.survey.book, &replayed);
             }
             if is_noncurrent && !life.has_ended {
                 own.next_year += self.next_year.cost(&replayed, due(life.until_s), &cards);
@@ -403,6 +417,7 @@ impl Sums<'_> {
             own.ledger.merge(theirs.ledger);
             own.weighted_price += theirs.weighted_price;
             own.next_year += theirs.next_year;
+            own.final_price += theirs.final_price;
         }
 
         self.with_expiration.merge(other.with_expiration);

@@ -29,6 +29,8 @@ pub struct LifecycleFile {
     pub is_given: bool,
     /// It is the configuration of one bucket, and does not say of which.
     pub is_of_one: bool,
+    /// The bucket that Google's description of one bucket names.
+    pub described_bucket: Option<String>,
     pub rules: Vec<FileRule>,
     settings: Vec<BucketSettings>,
 }
@@ -105,7 +107,7 @@ impl LifecycleFile {
         };
         for (name, configuration) in configurations {
             let why = format!(
-                "it has no list of rules as {} writes it, whose prices are used",
+                "it has no list of rules as {} writes it, whose prices are used; --prices selects another provider",
                 book.provider
             );
             for value in rules_of(provider, configuration).ok_or_else(|| refused(why))? {
@@ -114,6 +116,8 @@ impl LifecycleFile {
                 read.rules.push(FileRule { configuration: name.cloned(), ..rule });
             }
             read.is_of_one = name.is_none() && provider != Provider::Azure;
+            read.described_bucket =
+                configuration["name"].as_str().filter(|_| read.is_of_one).map(str::to_owned);
             read.settings.push(BucketSettings {
                 bucket: name.cloned(),
                 archives_small: amazon::archives_small(configuration),

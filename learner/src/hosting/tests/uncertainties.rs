@@ -1,5 +1,6 @@
 //! Tests that a saving is only an upper bound, wherever it is shown, if the inputs cannot prove it.
 
+use serde_json::json;
 use vaultaire_proto::prices::calendar::Date;
 
 use super::*;
@@ -195,4 +196,34 @@ fn an_upload_is_growth_unless_an_inventory_has_its_key_from_before_the_log() {
         );
         assert!((forecast_usd / constant_usd - 1.0).abs() < 0.15, "{forecast_usd}");
     }
+}
+
+#[test]
+fn data_that_a_rule_has_just_archived_does_not_justify_a_move() {
+    let compare = |archive_days: u32| {
+        let writes = (0..80).map(|key| line(0, &key.to_string(), "PUT", TB));
+        let reads = (0..170).map(|day| line(day, &(day % 80).to_string(), "GET", TB));
+        let log = read(&(String::from_iter(writes.chain(reads)) + &line(200, "end", "PUT", 0)));
+
+        let transition = json!({ "Days": archive_days, "StorageClass": "DEEP_ARCHIVE" });
+        let rules = json!({ "Rules": [{ "Status": "Enabled", "Transitions": [transition] }] });
+        Simulation::with_rules(books::builtin(), log, &rules.to_string()).compare(&outside())
+    };
+
+    let hot = compare(3000);
+    assert!(find(&hot, &hot.recommended).leaves_provider(), "{:?}", hot.verdict);
+
+    let archived = compare(180);
+    assert!(!find(&archived, &archived.recommended).leaves_provider(), "{:?}", archived.verdict);
+    assert!(archived.verdict.concat().contains("have already lowered"), "{:?}", archived.verdict);
+}
+
+#[test]
+fn the_rules_of_another_google_bucket_are_refused() {
+    let book = books::named("gcs-us-central1").unwrap();
+    let present_rules = LifecycleFile::parse(r#"{"name": "other"}"#, &book).unwrap();
+    let options = Options { present_rules, ..Options::default() };
+
+    let advice = Advice::of_log(&idle_objects_in("STANDARD"), &book, &options);
+    assert!(matches!(advice, Err(Error::RulesOfOther { .. })));
 }

@@ -604,3 +604,30 @@ fn recommended_rules_at_google_leave_short_lived_noncurrent_versions_alone() {
         simulation.advice.logged.unwrap().rules_saving_nanousd as f64 / 1e9 * MONTH_DAYS / 120.0;
     assert_near(saving, on_current, "the saving on all versions");
 }
+
+#[test]
+fn a_rule_does_not_explain_the_class_of_objects_that_are_younger_than_its_age() {
+    let moving = rule(json!({ "Transitions": [{ "Days": 90, "StorageClass": "GLACIER_IR" }] }));
+    let inputs = Inputs { is_versioned: false, ..Inputs::of_days(200) };
+    let backups = daily(200, |written| Version {
+        key: format!("backups/{}", written + 200.0),
+        class: "GLACIER_IR",
+        ..Version::default()
+    });
+
+    let hosting = simulate(&backups, &inputs, &[moving]).compare(&Assumptions::default());
+    assert_near(storage(&hosting, option::STAY), 300.0 * TB_GIB * 0.004, &inputs);
+}
+
+#[test]
+fn the_printed_commands_expire_no_version_while_the_current_rules_are_unknown() {
+    let commands = |options: Options| {
+        let simulation =
+            Simulation::of_log(Inputs::of_days(31).read(&old_versions("STANDARD", "")), options);
+        expiration(&simulation).unwrap().commands.join("\n")
+    };
+
+    let unknown = commands(Options::default());
+    assert!(!unknown.contains("--keep-versions") && !unknown.contains("put-bucket"), "{unknown}");
+    assert!(commands(options(&[])).contains("--keep-versions 30"));
+}

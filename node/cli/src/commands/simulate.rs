@@ -321,6 +321,7 @@ fn to_cli_error(error: LearnerError) -> Error {
         | LearnerError::UnsuitableOption { .. }
         | LearnerError::ChargeFrom { .. }
         | LearnerError::TwoAccounts { .. }
+        | LearnerError::RulesOfOther { .. }
         | LearnerError::RulesOfOne { .. } => Error::Usage(error.to_string()),
         other => Error::simulation(other),
     }
