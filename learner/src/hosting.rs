@@ -10,7 +10,7 @@
 //! notes        what could change the result  setup      a row -> its configuration and commands
 //! features     the rules of each way of staying   growth   the cost if the data keeps growing
 //! destination  a version -> its use of own disks and of another provider
-//! next_year    a noncurrent version -> its cost after the log
+//! next_year    a version -> its cost after the log
 //! scenarios    a log -> the futures that cost much less than its average
 //! ```
 

@@ -3,14 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::bill::stored::Replayed;
 use crate::hosting::charges::MONTH_DAYS;
 use crate::hosting::option::{Feature, HostingOption, Kind};
 use crate::objects::history::Window;
-use crate::text::{days, dollars, size};
+use crate::text::{days, size};
 
 /// Less than this share of an average or a saving is a notable drop.
 pub const NOTABLE_SHARE: f64 = 2.0 / 3.0;
@@ -24,12 +23,12 @@ const BURST_DAYS_MAX: u64 = 7;
 /// The reads of this time stand for those after data has moved to colder classes.
 const LAST_DAYS: u64 = 14;
 
-/// The monthly storage cost of a way of staying: on average, and at the end of the log.
+/// The monthly storage cost of a way of staying: in the log, and in the next year.
 #[derive(Clone, Copy, Debug)]
 pub struct StorageCosts {
     pub feature: Feature,
     pub average_nanousd: f64,
-    pub final_nanousd: f64,
+    pub next_nanousd: f64,
 }
 
 /// A future in which only a share of each cost of the log remains.
@@ -79,11 +78,9 @@ impl Scenario {
 
 impl Trends {
     pub fn new(window: Window, months: u32) -> Self {
-        let recent_days = (window.days() / 3).max(RECENT_DAYS_MIN);
-
         Self {
             window,
-            recent_from_s: window.until_s.saturating_sub(recent_days * DAY_S).max(window.from_s),
+            recent_from_s: recent_from_s(window),
             ranking_s: (f64::from(months) * MONTH_DAYS) as u64 * DAY_S,
             remaining_byte_seconds: 0,
             recurring_byte_seconds: 0,
@@ -126,22 +123,22 @@ impl Trends {
         }
     }
 
-    /// `stored_bytes` is the average of the log, and `final_bytes` its end. `staying` begins with changing nothing.
+    /// `stored_bytes` is the average of the log, and `next_bytes` that of the next year. `staying` begins with changing nothing.
     pub fn scenarios(
         &self,
         stored_bytes: f64,
-        final_bytes: f64,
+        next_bytes: f64,
         staying: &[StorageCosts],
     ) -> Vec<Scenario> {
-        let cooled = self.cooled(final_bytes / stored_bytes, staying);
+        let cooled = self.cooled(next_bytes / stored_bytes, staying);
         [self.shrinking(stored_bytes), cooled, self.without_burst()].into_iter().flatten().collect()
     }
 
-    /// The data is in much cheaper classes at the end of the log than on average.
+    /// The current rules keep the data in much cheaper classes after the log than during it.
     fn cooled(&self, bytes_share: f64, staying: &[StorageCosts]) -> Option<Scenario> {
-        let share = |costs: &StorageCosts| costs.final_nanousd / costs.average_nanousd;
+        let share = |costs: &StorageCosts| costs.next_nanousd / costs.average_nanousd;
         let unchanged =
-            staying.first().filter(|costs| share(costs) < NOTABLE_SHARE * bytes_share.min(1.0))?;
+            staying.first().filter(|costs| share(costs) < NOTABLE_SHARE * bytes_share)?;
 
         let last_days = LAST_DAYS.min(self.window.days());
         let from_day = (self.window.until_s / DAY_S).saturating_sub(last_days);
@@ -153,11 +150,11 @@ impl Trends {
         Some(Scenario {
             storage_share: bytes_share,
             staying_shares: staying.iter().map(|costs| (costs.feature, share(costs))).collect(),
-            traffic_share: (last_bytes as f64 / usual_bytes).min(1.0),
+            // Owners move data to colder classes once it is read less.
+            traffic_share: (last_bytes as f64 / usual_bytes).min(share(unchanged) / bytes_share),
             reason: format!(
-                "colder classes have already lowered the cost of storage from an average of {} a month to {}",
-                dollars(unchanged.average_nanousd as i128),
-                dollars(unchanged.final_nanousd as i128)
+                "without any change, colder classes lower the price of storage by {:.0} % in the next year",
+                (1.0 - share(unchanged) / bytes_share) * 100.0
             ),
         })
     }
@@ -206,21 +203,8 @@ impl Trends {
     }
 }
 
-/// The size of a version that outlasts the log, times its storage price at the end.
-pub fn final_price(book: &Book, version: &Replayed) -> u128 {
-    let life = &version.life;
-    let last_step = version.itinerary.steps.last();
-    let tier = &book.tiers[last_step.map(|step| step.tier).or(life.present).unwrap_or(book.hot)];
-
-    let events_s = [last_step.map(|step| step.at_s), life.reads.last().map(|read| read.at_s)];
-    let idle_since_s = events_s.into_iter().flatten().fold(life.idle_since_s, u64::max);
-    let idle_days = life.until_s.saturating_sub(idle_since_s) / DAY_S;
-
-    let native = tier.native.as_ref().filter(|native| life.size_bytes >= native.bytes_min);
-    let reached = native.and_then(|native| {
-        native.steps.iter().rfind(|step| u64::from(step.idle_days) <= idle_days)
-    });
-    let price = reached.map_or(tier.storage, |step| step.storage);
-
-    u128::from(life.size_bytes) * price.0.cast_unsigned()
+/// The uploads from this time on are taken to recur after the log.
+pub fn recent_from_s(window: Window) -> u64 {
+    let recent_days = (window.days() / 3).max(RECENT_DAYS_MIN);
+    window.until_s.saturating_sub(recent_days * DAY_S).max(window.from_s)
 }

@@ -92,6 +92,7 @@ impl Judge<'_> {
         let pays = |option: &HostingOption| {
             option.kind == Kind::Feature(Feature::AgeRule)
                 && cautious.month_nanousd - option.month_nanousd >= self.saving_min_nanousd()
+                && self.losing_scenario(option, cautious).is_none()
         };
         self.cheapest(options, pays).unwrap_or(cautious)
     }
@@ -102,6 +103,7 @@ impl Judge<'_> {
         let saves = |option: &HostingOption| {
             matches!(option.kind, Kind::Feature(feature) if feature != Feature::AgeRule)
                 && stay.month_nanousd - option.month_nanousd >= SAVING_MIN_NANOUSD
+                && self.losing_scenario(option, stay).is_none()
         };
 
         // A short log ends before the rules save anything.
@@ -118,6 +120,7 @@ impl Judge<'_> {
             matches!(option.kind, Kind::Feature(Feature::IntelligentTiering(_)))
                 && option.noncurrent_saving_nanousd > best.noncurrent_saving_nanousd
                 && gain >= SAVING_MIN_NANOUSD
+                && (option.month_nanousd >= stay.month_nanousd || saves(option))
         };
         self.cheapest(options, saves_more_later).unwrap_or(best)
     }
@@ -220,6 +223,10 @@ impl Judge<'_> {
     ) -> Option<String> {
         let months = self.assumptions.months;
         let cheapest = self.cheapest(options, |_| true)?;
+        if cheapest.total_nanousd(months) >= recommended.total_nanousd(months) {
+            return None;
+        }
+
         let scenario = self.losing_scenario(cheapest, recommended)?;
 
         Some(format!(
@@ -233,6 +240,7 @@ impl Judge<'_> {
         ))
     }
 
+    /// A scenario in which an option saves nothing against a simpler one.
     fn losing_scenario(
         &self,
         option: &HostingOption,
@@ -240,7 +248,9 @@ impl Judge<'_> {
     ) -> Option<&Scenario> {
         let months = self.assumptions.months;
         self.scenarios.iter().find(|scenario| {
-            scenario.total_nanousd(option, months) > scenario.total_nanousd(simpler, months)
+            let gain =
+                scenario.total_nanousd(simpler, months) - scenario.total_nanousd(option, months);
+            gain < SAVING_MIN_NANOUSD * i128::from(months)
         })
     }
 

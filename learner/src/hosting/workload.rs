@@ -11,14 +11,14 @@ use crate::advice::survey::Survey;
 use crate::bill::ledger::Ledger;
 use crate::bill::stored::{Replayed, StoredVersion};
 use crate::error::Error;
-use crate::hosting::charges::{MONTH_DAYS, rent};
+use crate::hosting::charges::MONTH_DAYS;
 use crate::hosting::destination::{self, Destination, MovedVersion, Split};
 use crate::hosting::growth::{self, Growth, Horizon};
-use crate::hosting::next_year::{self, NextYear};
+use crate::hosting::next_year::{NextYear, YearSums};
 use crate::hosting::occupancy::Occupancy;
 use crate::hosting::option::Feature;
 use crate::hosting::quantities::{HOUR_S, Quantities, Remaining, Spans, byte_seconds, parts};
-use crate::hosting::scenarios::{self, Scenario, StorageCosts, Trends};
+use crate::hosting::scenarios::{Scenario, StorageCosts, Trends};
 use crate::hosting::{Inputs, features};
 use crate::lifecycle::{Lifecycle, due_s};
 use crate::objects::history::{Life, Window};
@@ -69,10 +69,7 @@ struct FeatureSums<'a> {
     ledger: Ledger<'a>,
     /// The sum of [`Horizon::weighted_price`].
     weighted_price: u128,
-    /// The sum of [`NextYear::cost`].
-    next_year: ExactAmount,
-    /// The sum of [`scenarios::final_price`].
-    final_price: u128,
+    next_year: YearSums,
 }
 
 /// The sums of one thread.
@@ -146,29 +143,31 @@ impl<'a> Workload<'a> {
         let mut settled_months = Vec::new();
         for (feature, own) in available.into_iter().zip(&sums.features) {
             let bill = Bill::of(&own.ledger, &log.names)?;
-            let noncurrent_year = book.rounded(own.next_year).ok_or(Error::TooLarge)?;
+            let next_year = scan.next_year.averages(own.next_year)?;
 
             settled_months.extend(settled_month(&bill, window));
+            let ByKind { storage, early_delete, monitoring, .. } = bill.by_kind;
+            let storage = storage + early_delete + monitoring;
             staying.push(StorageCosts {
                 feature,
-                average_nanousd: (bill.by_kind.storage as f64 * MONTH_DAYS / spans.storage_days)
-                    .max(1.0),
-                final_nanousd: rent(book, NanoUsd(1), own.final_price as f64),
+                average_nanousd: (storage as f64 * MONTH_DAYS / spans.storage_days).max(1.0),
+                next_nanousd: next_year.month_nanousd,
             });
             features.push(FeatureBill {
                 feature,
                 bill: bill.by_kind,
                 growth_price: sums.growth.average_price(own.weighted_price),
-                noncurrent_month_nanousd: per_month(noncurrent_year.0, next_year::DAYS),
+                noncurrent_month_nanousd: next_year.noncurrent_month_nanousd,
             });
         }
 
         let stored_bytes = sums.all.stored_bytes(spans);
+        let next_bytes = scan.next_year.averages(sums.features[0].next_year)?.stored_bytes;
         Ok(Self {
             window,
             days: window.days(),
             spans,
-            scenarios: sums.trends.scenarios(stored_bytes, sums.remaining.bytes as f64, &staying),
+            scenarios: sums.trends.scenarios(stored_bytes, next_bytes, &staying),
             features,
             settled_month_nanousd: settled_months.into_iter().min(),
             with_expiration: Bill::of(&sums.with_expiration, &log.names)?.by_kind,
@@ -207,8 +206,7 @@ impl<'a> Scan<'a> {
         let feature = FeatureSums {
             ledger: survey.ledger(),
             weighted_price: 0,
-            next_year: ExactAmount::ZERO,
-            final_price: 0,
+            next_year: YearSums::default(),
         };
 
         Sums {
@@ -233,24 +231,22 @@ impl<'a> Scan<'a> {
         let cards = self.survey.book.cards(version.life.size_bytes);
         let moved = replay.under(version, &self.moved_rules[bucket]);
         let is_lasting = moved.as_ref().is_some_and(growth::is_lasting);
-        let noncurrent_s = version.noncurrent.map(|noncurrent| noncurrent.times.noncurrent_s);
-        let is_noncurrent = noncurrent_s.is_some_and(|at_s| at_s < self.survey.window.until_s);
+        let today = replay.today(version);
 
         for (rules, own) in self.feature_rules.iter().zip(&mut sums.features) {
-            let Some(replayed) = replay.under(version, &rules[bucket]) else { continue };
-            let life = &replayed.life;
-            let due = |since_s| replay.due_steps(version, &rules[bucket], since_s);
-            self.charge(&cards, life, &replayed.itinerary, &mut own.ledger);
+            let rules = &rules[bucket];
+            if let Some(today) = &today {
+                self.next_year.add(&mut own.next_year, replay, version, today, rules, &cards);
+            }
+
+            let Some(Replayed { life, itinerary, .. }) = replay.under(version, rules) else {
+                continue;
+            };
+            self.charge(&cards, &life, &itinerary, &mut own.ledger);
 
             if is_lasting {
-                own.weighted_price +=
-                    self.horizon.weighted_price(self.survey.book, life, due(life.from_s));
-            }
-            if !life.has_ended {
-                own.final_price += scenarios::final_price(self.survey.book, &replayed);
-            }
-            if is_noncurrent && !life.has_ended {
-                own.next_year += self.next_year.cost(&replayed, due(life.until_s), &cards);
+                let due = replay.due_steps(version, rules, life.from_s);
+                own.weighted_price += self.horizon.weighted_price(self.survey.book, &life, due);
             }
         }
 
@@ -416,8 +412,7 @@ impl Sums<'_> {
         for (own, theirs) in self.features.iter_mut().zip(other.features) {
             own.ledger.merge(theirs.ledger);
             own.weighted_price += theirs.weighted_price;
-            own.next_year += theirs.next_year;
-            own.final_price += theirs.final_price;
+            own.next_year.merge(theirs.next_year);
         }
 
         self.with_expiration.merge(other.with_expiration);

@@ -199,7 +199,7 @@ fn an_upload_is_growth_unless_an_inventory_has_its_key_from_before_the_log() {
 }
 
 #[test]
-fn data_that_a_rule_has_just_archived_does_not_justify_a_move() {
+fn data_that_a_rule_archives_near_the_end_of_the_log_justifies_no_move() {
     let compare = |archive_days: u32| {
         let writes = (0..80).map(|key| line(0, &key.to_string(), "PUT", TB));
         let reads = (0..170).map(|day| line(day, &(day % 80).to_string(), "GET", TB));
@@ -213,9 +213,18 @@ fn data_that_a_rule_has_just_archived_does_not_justify_a_move() {
     let hot = compare(3000);
     assert!(find(&hot, &hot.recommended).leaves_provider(), "{:?}", hot.verdict);
 
-    let archived = compare(180);
-    assert!(!find(&archived, &archived.recommended).leaves_provider(), "{:?}", archived.verdict);
-    assert!(archived.verdict.concat().contains("have already lowered"), "{:?}", archived.verdict);
+    assert_eq!(compare(180).recommended, option::STAY);
+
+    // Until the later rule acts, another colder class still saves a little.
+    for archive_days in [180, 220] {
+        let archived = compare(archive_days);
+        assert!(
+            !find(&archived, &archived.recommended).leaves_provider(),
+            "{:?}",
+            archived.verdict
+        );
+        assert!(archived.verdict.concat().contains("without any change"), "{:?}", archived.verdict);
+    }
 }
 
 #[test]
