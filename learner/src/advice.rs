@@ -142,6 +142,9 @@ pub struct Logged {
     pub rules_saving_nanousd: i128,
     /// The last days of the log have far more reads than the earlier ones.
     pub ends_in_burst: bool,
+    /// The same for its last two weeks.
+    #[serde(skip)]
+    pub has_rising_reads: bool,
     /// The bytes that the log writes and nothing deletes, but that the inventory lacks. None: hardly any.
     #[serde(skip)]
     pub unlisted_bytes: Option<u128>,
@@ -204,6 +207,7 @@ impl Advice {
             today,
             rules_saving_nanousd,
             ends_in_burst: found.ends_in_burst(window),
+            has_rising_reads: found.has_rising_reads(window),
             unlisted_bytes: found.unlisted_bytes(),
             metadata_surcharge_nanousd: besides::metadata_surcharge_month(&survey, tiers),
         });

@@ -37,6 +37,11 @@ const BURST_DAYS: u64 = 60;
 const BURST_TIMES: u128 = 2;
 const BURST_PART: u128 = 5;
 
+/// The same for reads that have just begun. A monthly job within these days reads less than this multiple.
+const RISE_DAYS: u64 = 14;
+const RISE_TIMES: u128 = 3;
+const RISE_PART: u128 = 10;
+
 /// A smaller part of all bytes may be missing from an inventory without a warning.
 const UNLISTED_PART: u128 = 50;
 
@@ -95,6 +100,18 @@ impl Found<'_> {
     pub fn unlisted_bytes(&self) -> Option<u128> {
         let all: u128 = self.folders.iter().map(|folder| u128::from(folder.bytes)).sum();
         (self.unlisted_bytes * UNLISTED_PART > all).then_some(self.unlisted_bytes)
+    }
+
+    /// Whether the last days of the log read far more than the earlier ones, and enough to matter.
+    pub fn has_rising_reads(&self, window: Window) -> bool {
+        let days_before = window.days().saturating_sub(RISE_DAYS);
+        let first_day = window.from_s / DAY_S + days_before;
+        let before: u128 = self.sent_bytes.range(..first_day).map(|(_, bytes)| bytes).sum();
+        let last: u128 = self.sent_bytes.range(first_day..).map(|(_, bytes)| bytes).sum();
+        let stored: u128 = self.folders.iter().map(|folder| u128::from(folder.bytes)).sum();
+
+        let is_more = last * u128::from(days_before) > RISE_TIMES * before * u128::from(RISE_DAYS);
+        is_more && last * RISE_PART > stored
     }
 
     pub fn ends_in_burst(&self, window: Window) -> bool {

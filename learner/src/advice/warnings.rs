@@ -103,6 +103,10 @@ impl Advice {
 
         let checks = [
             (
+                logged.is_some_and(|logged| logged.has_rising_reads),
+                "reads have risen sharply at the end of the log",
+            ),
+            (
                 logged.is_some_and(|logged| logged.days() < SHORT_LOG_DAYS),
                 "the log is too short to show reads and deletions that are monthly or rarer",
             ),

@@ -71,6 +71,10 @@ impl<'a> Estimator<'a> {
                 Feature::AgeRule if !self.inputs.advice.can_price_age_rule() => Some(
                     "its estimate may lack large request fees, as a warning explains".to_owned(),
                 ),
+                feature if self.adds_fees_to_rising_reads(feature) => Some(
+                    "it has retrieval fees, and reads have risen sharply at the end of the log"
+                        .to_owned(),
+                ),
                 Feature::IntelligentTiering(_) if self.autoclass_warms_objects() => Some(
                     "enabling it moves all objects to the hottest class, which its estimate omits"
                         .to_owned(),
@@ -87,6 +91,20 @@ impl<'a> Estimator<'a> {
             }
         });
         options.collect()
+    }
+
+    fn adds_fees_to_rising_reads(&self, feature: Feature) -> bool {
+        let Inputs { book, advice, .. } = self.inputs;
+        let mut transitions = advice.change.rules.iter().flat_map(|rule| &rule.transitions);
+
+        let has_fees = match feature {
+            Feature::AgeRule => true,
+            Feature::LifecycleRules => {
+                transitions.any(|new| book.tiers[tier_of(book, &new.storage_class)].retrieval.0 > 0)
+            }
+            Feature::Stay | Feature::IntelligentTiering(_) => false,
+        };
+        has_fees && advice.logged.as_ref().is_some_and(|logged| logged.has_rising_reads)
     }
 
     fn autoclass_warms_objects(&self) -> bool {

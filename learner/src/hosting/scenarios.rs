@@ -131,7 +131,10 @@ impl Trends {
         staying: &[StorageCosts],
     ) -> Vec<Scenario> {
         let cooled = self.cooled(next_bytes / stored_bytes, staying);
-        [self.shrinking(stored_bytes), cooled, self.without_burst()].into_iter().flatten().collect()
+        [self.shrinking(stored_bytes), cooled, self.without_burst(), self.fewer_reads()]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     /// The current rules keep the data in much cheaper classes after the log than during it.
@@ -140,18 +143,13 @@ impl Trends {
         let unchanged =
             staying.first().filter(|costs| share(costs) < NOTABLE_SHARE * bytes_share)?;
 
-        let last_days = LAST_DAYS.min(self.window.days());
-        let from_day = (self.window.until_s / DAY_S).saturating_sub(last_days);
-        let last_bytes: u128 =
-            self.read_bytes_by_day.range(from_day..).map(|(_, bytes)| bytes).sum();
-        let all_bytes: u128 = self.read_bytes_by_day.values().sum();
-        let usual_bytes = all_bytes as f64 * last_days as f64 / self.window.days() as f64;
+        let read_share = self.read_share_of_last(LAST_DAYS.min(self.window.days()));
 
         Some(Scenario {
             storage_share: bytes_share,
             staying_shares: staying.iter().map(|costs| (costs.feature, share(costs))).collect(),
             // Owners move data to colder classes once it is read less.
-            traffic_share: (last_bytes as f64 / usual_bytes).min(share(unchanged) / bytes_share),
+            traffic_share: read_share.min(share(unchanged) / bytes_share),
             reason: format!(
                 "without any change, colder classes lower the price of storage by {:.0} % in the next year",
                 (1.0 - share(unchanged) / bytes_share) * 100.0
@@ -177,6 +175,35 @@ impl Trends {
                 days(recent_s.div_ceil(DAY_S))
             ),
         })
+    }
+
+    /// Reads continue at the rate of the recent part of the log, which is much lower than its average.
+    fn fewer_reads(&self) -> Option<Scenario> {
+        let from_day = self.recent_from_s / DAY_S;
+        let recent_days = (self.window.until_s / DAY_S).saturating_sub(from_day);
+        let share = self.read_share_of_last(recent_days);
+
+        (share < NOTABLE_SHARE).then(|| Scenario {
+            storage_share: 1.0,
+            staying_shares: Vec::new(),
+            traffic_share: share,
+            reason: format!(
+                "reads have fallen to {:.0} % of the log's average in its last {}",
+                share * 100.0,
+                days(recent_days)
+            ),
+        })
+    }
+
+    /// The rate of reads in the last days, as a share of the average. It is 1 for a log without reads.
+    fn read_share_of_last(&self, last_days: u64) -> f64 {
+        let from_day = (self.window.until_s / DAY_S).saturating_sub(last_days);
+        let last_bytes: u128 =
+            self.read_bytes_by_day.range(from_day..).map(|(_, bytes)| bytes).sum();
+        let all_bytes: u128 = self.read_bytes_by_day.values().sum();
+        let usual_bytes = all_bytes as f64 * last_days as f64 / self.window.days() as f64;
+
+        if usual_bytes > 0.0 { last_bytes as f64 / usual_bytes } else { 1.0 }
     }
 
     /// Most bytes were read within a few days, as in a restore, and that does not recur.

@@ -1,5 +1,7 @@
 //! Tests that a saving is only an upper bound, wherever it is shown, if the inputs cannot prove it.
 
+use std::ops::Range;
+
 use serde_json::json;
 use vaultaire_proto::prices::calendar::Date;
 
@@ -235,4 +237,32 @@ fn the_rules_of_another_google_bucket_are_refused() {
 
     let advice = Advice::of_log(&idle_objects_in("STANDARD"), &book, &options);
     assert!(matches!(advice, Err(Error::RulesOfOther { .. })));
+}
+
+/// 60 TB in a log of 180 days, of which `daily_tb` are read on each of some days.
+fn reading_on(days: Range<u64>, daily_tb: u64, assumptions: &Assumptions) -> Hosting {
+    let writes = (0..60).map(|key| line(0, &key.to_string(), "PUT", TB));
+    let reads = (days.start * daily_tb..days.end * daily_tb)
+        .map(|count| line(count / daily_tb, &(count % 60).to_string(), "GET", TB));
+    let log = read(&(String::from_iter(writes.chain(reads)) + &line(180, "end", "PUT", 0)));
+
+    Simulation::with_rules(books::builtin(), log, "").compare(assumptions)
+}
+
+#[test]
+fn reads_that_have_ended_do_not_justify_a_move() {
+    let steady = reading_on(1..180, 1, &outside());
+    assert!(find(&steady, &steady.recommended).leaves_provider(), "{:?}", steady.verdict);
+
+    let ended = reading_on(1..60, 1, &outside());
+    assert!(!find(&ended, &ended.recommended).leaves_provider(), "{:?}", ended.verdict);
+    assert!(ended.verdict.concat().contains("reads have fallen"), "{:?}", ended.verdict);
+}
+
+#[test]
+fn reads_that_have_just_begun_rule_out_retrieval_fees() {
+    let hosting = reading_on(168..180, 2, &Assumptions::default());
+
+    assert!(find(&hosting, option::AGE_RULE).objection.as_ref().unwrap().contains("risen"));
+    assert!(hosting.verdict.concat().contains("reads have risen"), "{:?}", hosting.verdict);
 }
