@@ -61,6 +61,12 @@ impl Version {
         }
     }
 
+    /// Whether the version has a legal hold or an unexpired retention that its replicas get too.
+    pub fn has_shared_lock(&self, now: TimeMs) -> bool {
+        let is_retained = self.shared_retention().is_some_and(|retention| retention.until > now);
+        is_retained || self.attributes.guards.legal_hold
+    }
+
     /// All retentions that protect the version. Clients see only one of them.
     pub fn retentions(&self) -> impl Iterator<Item = Retention> + use<> {
         let history = self.lock_history();

@@ -92,6 +92,8 @@ pub(crate) fn in_order(
     let newer = newest.filter(|newest| newest.id() > entry.id());
     if newer.is_none() {
         unsent::queue_arrived(context, *bucket, key, entry);
+    } else {
+        unsent::queue_noncurrent_arrival(context, *bucket, key, entry);
     }
     rows::put(context.tables, version::row_key(*bucket, key, entry), entry);
     alias::add(context.tables, *bucket, key, entry);

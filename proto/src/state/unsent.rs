@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::id::{BucketId, VersionId};
+use crate::level::LOCKED_ARRIVALS_LEVEL;
 use crate::name::ObjectKey;
 use crate::object::guards::Encryption;
 use crate::object::replication_status::ReplicationStatus;
@@ -91,6 +92,33 @@ pub(crate) fn queue_arrived(
         if rows::unsent::is_foreign(context.tables, &rule.remote) {
             queue_newest(context, bucket, key, entry, rule);
         }
+    }
+}
+
+/// Queues a replica that arrives below a newer version, for plain S3 services and only if it is locked. They get no
+/// other noncurrent version. Without a row, the sender would neither send this one nor report that it cannot.
+pub(crate) fn queue_noncurrent_arrival(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    entry: &VersionEntry,
+) {
+    let is_locked =
+        matches!(entry, VersionEntry::Object(version) if version.has_shared_lock(context.now));
+    if !is_locked || context.level < LOCKED_ARRIVALS_LEVEL {
+        return;
+    }
+
+    let rules = rules(context.tables, bucket);
+    for rule in deciding(&rules, |rule| rule.selects(key, entry.tags())) {
+        if rule.excludes(entry) || !rows::unsent::is_foreign(context.tables, &rule.remote) {
+            continue;
+        }
+
+        // Unlike a newest version, it does not undo a deletion that the guard has counted.
+        rows::unsent::with_link(context, bucket, rule.link(), |context, link| {
+            queue(context, link, Wanted { key, entry, rule, lane: Lane::New, is_whole: true });
+        });
     }
 }
 

@@ -33,7 +33,6 @@ use vaultaire_storage::region::RegionError;
 
 use crate::regions::ReplicationContext;
 use crate::regions::lineage::shared_epoch;
-use crate::regions::newest::is_locked;
 use crate::regions::transfer::RESTORED_DAYS;
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -227,7 +226,7 @@ impl Survey {
 
         // A plain S3 service gets only the newest version of a key, and the locked ones.
         let is_superseded = self.there.is_foreign && self.sent_key.as_ref() == Some(key);
-        if is_superseded && !is_locked(version, self.now) {
+        if is_superseded && !version.has_shared_lock(self.now) {
             return;
         }
 

@@ -5,9 +5,9 @@ use std::cmp::Reverse;
 use std::collections::VecDeque;
 
 use vaultaire_proto::catalog::{ListItem, ListVersions, ListedVersion, queries};
+use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::replication_status::ReplicationStatus;
 use vaultaire_proto::object::selector::VersionSelector;
-use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::link::{Lane, Unsent};
 use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::{
@@ -94,7 +94,7 @@ impl Search<'_> {
                 }
 
                 if let VersionEntry::Object(version) = &entry
-                    && is_locked(version, now)
+                    && version.has_shared_lock(now)
                     && let Some(rule) = rules.iter().find(|rule| rule.selects(&key, entry.tags()))
                     && self.goes(&key, &entry, rule, scope).await?
                 {
@@ -182,12 +182,6 @@ impl Search<'_> {
             queries::places_of(self.catalog, STALE, self.bucket, key.clone(), marker).await?;
         Ok(places.iter().any(|place| place.link == self.link && place.lane == Lane::Held))
     }
-}
-
-/// Whether a version has a legal hold or an unexpired retention that its replica gets too.
-pub fn is_locked(version: &Version, now: TimeMs) -> bool {
-    let is_retained = version.shared_retention().is_some_and(|retention| retention.until > now);
-    is_retained || version.attributes.guards.legal_hold
 }
 
 /// Adjusts a backlog row to another version of its key.

@@ -2,6 +2,7 @@
 
 use crate::command::replication::{LinkChange, ReplicasSent};
 use crate::command::{Expiring, Operation};
+use crate::object::VersionEntry;
 use crate::object::guards::{Encryption, KeyProof};
 use crate::object::selector::VersionSelector;
 use crate::row::Versioning;
@@ -136,4 +137,33 @@ fn an_erasure_that_a_plain_service_misses_is_skipped_until_a_pass_queues_it() {
         let erasures = queued.iter().filter(|one| one.row.removal == Some(Removal::Erased));
         assert_eq!(erasures.filter(|one| one.row.hides).count(), usize::from(is_foreign));
     }
+}
+
+#[test]
+fn a_locked_version_that_arrives_below_a_newer_one_is_queued_for_a_plain_service() {
+    let is_queued = |is_locked: bool, is_foreign: bool, is_upgraded: bool| {
+        let (mut eu, mut us) = eu_and_us();
+        us.set_rules(vec![rule("s3")]);
+        us.scopes_retries = is_upgraded;
+        let contact = Contact { remote: "s3".to_owned(), is_foreign, ..Contact::default() };
+        us.shard.done(Operation::ReplicasSent(ReplicasSent { contact, links: Vec::new() }));
+
+        let older = eu.put("ledger");
+        let newer = eu.put("ledger");
+        for mut parcel in eu.parcels("us", Lane::New).into_iter().rev() {
+            if let VersionEntry::Object(version) = &mut parcel.entry {
+                version.attributes.guards.legal_hold = is_locked;
+            }
+            us.take(&parcel);
+        }
+
+        us.check();
+        assert_eq!(us.ids("ledger"), [newer, older]);
+        us.parcels("s3", Lane::New).iter().any(|parcel| parcel.row.version == older)
+    };
+
+    assert!(is_queued(true, true, true));
+    assert!(!is_queued(false, true, true));
+    assert!(!is_queued(true, false, true));
+    assert!(!is_queued(true, true, false), "nodes of an earlier release would not add the row");
 }

@@ -5,6 +5,7 @@ use crate::command::replication::{
     BeginReplica, Delivery, LinkChange, LinkNews, PutReplica, RemoveReplica, ReplicaBytes,
     ReplicasSent,
 };
+use crate::command::retries::RetryScope;
 use crate::command::{CreateUpload, Expire, Expiring, Operation, PutPart, Target};
 use crate::id::{BucketId, ClusterId, VersionId};
 use crate::name::BucketName;
@@ -41,6 +42,8 @@ pub struct Site {
     pub bucket: BucketId,
     /// Whether its bucket policy denies other regions to weaken locks.
     pub keeps_locks: bool,
+    /// Whether it commits replicas as a node does once all nodes have command level 23.
+    pub scopes_retries: bool,
     cluster: ClusterId,
 }
 
@@ -97,7 +100,15 @@ impl Site {
     pub fn new(name: &'static str, versioning: Versioning) -> Self {
         let cluster = ClusterId([name.as_bytes()[0]; 16]);
         let shard = Shard::of_cluster(cluster, versioning);
-        Self { name, shard, control: Control::new(), bucket: BUCKET, keeps_locks: false, cluster }
+        Self {
+            name,
+            shard,
+            control: Control::new(),
+            bucket: BUCKET,
+            keeps_locks: false,
+            scopes_retries: false,
+            cluster,
+        }
     }
 
     pub fn with_rules(name: &'static str, rules: Vec<ReplicationRule>) -> Self {
@@ -290,7 +301,10 @@ impl Site {
             keeps_locks: self.keeps_locks,
             ignores_quota: false,
         };
-        self.shard.apply(Operation::PutReplica(put))
+
+        let scope = self.scopes_retries.then_some(RetryScope::Proposal { attempt: None });
+        self.shard
+            .apply(scope.into_iter().fold(Operation::PutReplica(put), Operation::with_retry_scope))
     }
 
     fn store(&mut self, target: &Target, version: &Version) -> ReplicaBytes {

@@ -10,7 +10,6 @@ use vaultaire_storage::region::foreign::objects::search::Found;
 
 use super::{RowTransfer, TransferError};
 use crate::regions::board::TransferOutcome;
-use crate::regions::newest::is_locked;
 use crate::regions::transfer::Transfer;
 
 impl Transfer {
@@ -25,7 +24,7 @@ impl Transfer {
         };
 
         let now = self.proposer.clock().now();
-        let matters = store.needs_tags_of(&version) || is_locked(&version, now);
+        let matters = store.needs_tags_of(&version) || version.has_shared_lock(now);
         Ok(matters.then_some(version))
     }
 }
@@ -66,7 +65,7 @@ impl RowTransfer<'_> {
         }
 
         // Tags mean nothing without the version, but a client that sets a lock relies on its protection.
-        if is_locked(&version, now) {
+        if version.has_shared_lock(now) {
             let remote = &self.transfer.remote;
             let why = format!(
                 "{remote} has no replica of this version to lock, and it cannot be added below a \

@@ -12,7 +12,6 @@ use vaultaire_storage::region::foreign::objects::search::Found;
 use super::step::Goal;
 use super::{RowTransfer, TransferError, WriteOrder};
 use crate::regions::board::TransferOutcome;
-use crate::regions::newest::is_locked;
 
 const STALE: Consistency = Consistency::Stale;
 
@@ -88,7 +87,7 @@ impl RowTransfer<'_> {
         };
 
         let now = self.transfer.proposer.clock().now();
-        Ok(is_locked(&version, now)
+        Ok(version.has_shared_lock(now)
             && matches!(self.far.find_replica(&version).await?, Found::Nothing))
     }
 

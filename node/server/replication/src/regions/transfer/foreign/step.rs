@@ -12,7 +12,7 @@ use vaultaire_storage::region::foreign::description::{RemoteObject, Standing};
 
 use super::{RowTransfer, TransferError, WriteOrder};
 use crate::regions::board::TransferOutcome;
-use crate::regions::newest::{Search, is_locked};
+use crate::regions::newest::Search;
 
 /// The version that a write is to make current at the destination.
 #[derive(Clone, Copy)]
@@ -75,7 +75,8 @@ impl RowTransfer<'_> {
         let is_replica = current.is_some_and(|object| object.origin.is_some());
         let is_changed = !row.is_whole || row.revision > 0;
         let now = self.transfer.proposer.clock().now();
-        let has_lock = matches!(&entry, VersionEntry::Object(version) if is_locked(version, now));
+        let has_lock =
+            matches!(&entry, VersionEntry::Object(version) if version.has_shared_lock(now));
 
         let why = match Standing::of(current, &entry) {
             Standing::Behind => return Ok(Step::Write(reached, change_to(row, entry))),
