@@ -7,7 +7,7 @@ import time
 
 from case import client, equal, eventually, fill, put, refused, rules, set_rules, versions
 from cluster import BUCKET
-from harness import check
+from harness import Failure, check
 from load import at_work
 from reporting import back_up
 
@@ -33,11 +33,18 @@ def becomes_ready(region):
 
 
 def stays_unready(region, *words):
+    answers = []
+
     def says_why():
         status, text = home(region)
+        if (status, text) not in answers:
+            answers.append((status, text))
         return status == 503 and all(word in text for word in words)
 
-    eventually(says_why, f"a 503 with {words} from {region.name}")
+    try:
+        eventually(says_why, f"a 503 with {words} from {region.name}")
+    except Failure as failure:
+        raise Failure(f"{failure}; its answers: {answers[-5:]}") from None
     for _ in range(10):
         time.sleep(CHECK_EVERY_S)
         equal(home(region)[0], 503, f"the readiness of {region.name}")
