@@ -350,6 +350,23 @@ fn advice_that_rounds_to_nothing_is_not_printed() {
 }
 
 #[test]
+fn a_setup_is_not_written_with_the_default_prices_for_another_provider() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let log = folder.path().join("log.json").display().to_string();
+    let plan = folder.path().join("plan");
+    let record = r#"{"time": "2026-01-01T00:00:00Z", "category": "StorageRead", "operationName": "GetBlob", "statusCode": 200, "properties": {"objectKey": "/account/media/a", "responseBodySize": 9}}"#;
+    fs::write(&log, record).expect("the folder takes files");
+
+    let shown = plan.display().to_string();
+    let line = ["simulate", "--log", &log, "--policies", "none", "--json", "--setup", &shown];
+    run(vaultaire(&line)).refused(2, &["Azure Blob Storage", "--prices"]);
+    assert!(!plan.exists());
+
+    run(vaultaire(&[&line[..], &["--prices", "azure-eastus"]].concat())).done();
+    assert!(plan.exists());
+}
+
+#[test]
 fn the_setup_of_an_option_is_written_whole_or_not_at_all() {
     let folder = tempfile::tempdir().expect("a folder");
     let log = large_log(folder.path());

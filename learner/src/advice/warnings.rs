@@ -189,7 +189,7 @@ impl Advice {
     }
 
     /// The provider of the inventory or the log, if the prices are another's.
-    fn other_provider(&self) -> Option<&str> {
+    pub fn other_provider(&self) -> Option<&str> {
         let mut names = self.log.inventory.provider.as_deref().into_iter().chain(self.log.provider);
         names.find(|name| *name != self.provider && self.rules_provider.is_some())
     }

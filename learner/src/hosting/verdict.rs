@@ -162,7 +162,7 @@ impl Judge<'_> {
 
         if recommended.saving_nanousd >= SAVING_MIN_NANOUSD {
             sentences.push(format!(
-                "It saves {}{} a month, or {} of the current cost.",
+                "It saves {}{} a month, or {} of the current cost, if the workload stays as in the log.",
                 if uncertainties.is_empty() { "" } else { "up to " },
                 dollars(recommended.saving_nanousd),
                 share(recommended.saving_nanousd, stay.month_nanousd)

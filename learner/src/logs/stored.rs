@@ -65,7 +65,10 @@ impl InventoryObjects {
             let is_rewritten = known.is_some_and(|known| !known.is_from_before(first_s));
             if let Some(older) = older.filter(|older| is_rewritten && older.is_from_before(first_s))
             {
-                replaced.insert(older.object, older);
+                let last: &mut ListedObject = replaced.entry(older.object).or_insert(older);
+                if last.written_s < older.written_s {
+                    *last = older;
+                }
             }
         }
         Self { known, replaced, first_s, added: 0 }

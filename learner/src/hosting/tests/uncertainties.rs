@@ -187,7 +187,10 @@ fn an_upload_is_growth_unless_an_inventory_has_its_key_from_before_the_log() {
     assert!(action.is_at_most && action.details.contains("keeps growing"), "{action:?}");
 
     let constant_usd = 120.0 * TB as f64 / GIB as f64 * 0.023;
-    for inventory in [rows(120), rows(120) + &rows(0), rows(0) + &rows(120)] {
+    let smaller_and_older = rows(400).replace(&TB.to_string(), "1");
+    let newest_first = rows(0) + &rows(120) + &smaller_and_older;
+
+    for inventory in [rows(120), rows(120) + &rows(0), rows(0) + &rows(120), newest_first] {
         let advice = advice(inventory);
         let forecast_usd = advice.outlook.month().cost_nanousd as f64 / 1e9;
 

@@ -55,6 +55,14 @@ impl Request {
         hosting: &Hosting,
     ) -> Result<(), Error> {
         let Some(directory) = &self.directory else { return Ok(()) };
+        if let Some(provider) = inputs.advice.other_provider().filter(|_| args.prices.is_none()) {
+            return Err(Error::Usage(format!(
+                "--setup would write commands for {}, but the inputs are from {provider}: select its price \
+                 book with --prices; `vaultaire costs prices show` lists the books",
+                inputs.book.provider
+            )));
+        }
+
         let option = hosting.chosen(args.hosting.choose.as_deref()).map_err(to_cli_error)?;
 
         let prices = args.prices.as_deref().unwrap_or(&inputs.book.name);
