@@ -409,6 +409,9 @@ def writes_of_a_lost_third_site(case):
     eu.cli("site", "bucket", BUCKET, "--expiration", "off")
     put(eu, "early", b"x")
     settled(*sites)
+
+    # A site that stops during its first synchronization stays unready for that reason instead.
+    becomes_ready(eu)
     eu.kill()
 
     def recovery_point_ms():
