@@ -299,7 +299,8 @@ impl Advice {
 
     fn schedules(&self, book: &Book, options: &Options, days_min: u32) -> Vec<schedules::Schedule> {
         let of = |provider| schedules::all(provider, book, &options.allowed(book), days_min);
-        self.rules_provider.map(of).unwrap_or_default()
+        let provider = self.rules_provider.filter(|_| !self.log.inventory.has_many_snapshots());
+        provider.map(of).unwrap_or_default()
     }
 
     /// Chooses the rules, and records them as the content of the new rule file.

@@ -258,6 +258,11 @@ impl Writer<'_> {
                         the rule saves nothing on the versions that it protects.";
         }
 
+        let has_shared_blocks = self.advice.has_shared_blocks();
+        if has_shared_blocks {
+            details += " Blocks that a version shares with another cost nothing today, so deleting it may save less.";
+        }
+
         if let Some(overridden) = change.overridden_in_words(days) {
             // Only the owner may decide to shorten a retention that is already set.
             change.versions_days?;
@@ -282,7 +287,10 @@ impl Writer<'_> {
 
         (expirable.versions > 0).then(|| Action {
             commands,
-            is_at_most: has_selective_rule || undated_bytes > 0 || !shows_locks,
+            is_at_most: has_selective_rule
+                || undated_bytes > 0
+                || !shows_locks
+                || has_shared_blocks,
             ..Action::new(ActionKind::NoncurrentVersions, title, expirable.month_nanousd, details)
         })
     }

@@ -179,6 +179,7 @@ impl Listings for Census<'_> {
 
     fn add_current(&mut self, listing: Listing<'_>) {
         if listing.version.is_some() {
+            self.stats.shows_versions = true;
             self.add_version(RowKind::Current, listing);
         }
 

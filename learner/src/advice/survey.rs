@@ -197,7 +197,9 @@ impl<'a> Survey<'a> {
         let buckets =
             self.log.names.buckets.iter().zip(&self.folders.roots).zip(&self.present.rules);
         let buckets = buckets.zip(0..).map(|(((name, root), rules), number)| Bucket {
-            is_versioned: self.log.versions.versioned(number).is_some(),
+            is_versioned: self.log.versions.versioned(number).is_some()
+                || !self.log.stats.inventory.shows_versions
+                    && self.options.present_rules.has_noncurrent_rule(name),
             name: name.clone(),
             root: Folder::new((&self.folders, *root), &mut usages, (rules, self.period.until_s)),
             rules: rules.clone(),

@@ -103,6 +103,14 @@ impl Advice {
 
         let checks = [
             (
+                self.may_lack_versions(),
+                "a current rule is for noncurrent versions, and no inventory lists those",
+            ),
+            (
+                self.has_shared_blocks(),
+                "Azure bills versions and snapshots by their changed blocks, which no inventory shows",
+            ),
+            (
                 logged.is_some_and(|logged| logged.has_rising_reads),
                 "reads have risen sharply at the end of the log",
             ),
@@ -164,6 +172,18 @@ impl Advice {
     /// Objects may have been uploaded to a colder class, which no rule or log shows.
     pub(super) fn lacks_classes(&self) -> bool {
         self.known_classes == 0 && self.rules_provider.is_some()
+    }
+
+    pub fn may_lack_versions(&self) -> bool {
+        let present = &self.change.present;
+        !self.log.inventory.shows_versions
+            && self.change.buckets.iter().any(|bucket| present.has_noncurrent_rule(bucket))
+    }
+
+    pub(super) fn has_shared_blocks(&self) -> bool {
+        let has_earlier =
+            self.noncurrent_versions.all.versions > 0 || self.log.inventory.snapshot_bytes > 0;
+        has_earlier && self.rules_provider == Some(Provider::Azure)
     }
 
     fn may_expire_locked_versions(&self) -> bool {

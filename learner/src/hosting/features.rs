@@ -21,6 +21,10 @@ pub fn available(inputs: Inputs<'_>) -> Vec<Feature> {
     }
 
     features.push(Feature::LifecycleRules);
+    if inputs.log.stats.inventory.has_many_snapshots() {
+        return features;
+    }
+
     let automatic_tier = inputs.book.tiers.iter().position(|tier| tier.native.is_some());
     let automatic_tier =
         automatic_tier.filter(|tier| is_safe(inputs, &[Transition { days: 0, tier: *tier }]));
@@ -125,7 +129,7 @@ pub fn for_all_objects(
         rules: buckets.iter().map(|bucket| rule_for_bucket(book, bucket, transitions)).collect(),
         dropped: dropped.collect(),
         kept_classes: kept_tiers.map(|tier| book.tiers[tier].name.clone()).collect(),
-        moves_noncurrent: log.versions.has_versioned_bucket(),
+        moves_noncurrent: log.versions.has_versioned_bucket() || advice.may_lack_versions(),
         ..current.clone()
     }
 }

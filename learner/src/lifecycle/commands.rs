@@ -63,7 +63,7 @@ impl Provider {
                 quoted(bucket)
             ),
             Self::Azure => format!(
-                r#"az storage account blob-inventory-policy create {AZURE_ACCOUNT} --policy '{{"enabled":true,"type":"Inventory","rules":[{{"enabled":true,"name":"daily","destination":"LISTS","definition":{{"filters":{{"blobTypes":["blockBlob"]}},"format":"Csv","schedule":"Daily","objectType":"Blob","schemaFields":["Name","Content-Length","Last-Modified","AccessTier","AccessTierChangeTime"]}}}}]}}'"#
+                r#"az storage account blob-inventory-policy create {AZURE_ACCOUNT} --policy '{{"enabled":true,"type":"Inventory","rules":[{{"enabled":true,"name":"daily","destination":"LISTS","definition":{{"filters":{{"blobTypes":["blockBlob"],"includeBlobVersions":true,"includeSnapshots":true}},"format":"Csv","schedule":"Daily","objectType":"Blob","schemaFields":["Name","Content-Length","Last-Modified","AccessTier","AccessTierChangeTime","VersionId","IsCurrentVersion","Snapshot"]}}}}]}}'"#
             ),
             Self::Google => format!(
                 "gcloud storage insights inventory-reports create {} --destination=gs://LISTS",

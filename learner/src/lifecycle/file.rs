@@ -68,6 +68,8 @@ pub struct FileRule {
     pub selected_versions_days: Option<u32>,
     /// After how many days it aborts any incomplete uploads, even if only those of a prefix.
     pub some_uploads_days: Option<u32>,
+    /// Whether it has an action only for noncurrent versions, which suggests that its bucket is versioned.
+    pub is_for_noncurrent: bool,
     /// The tiers whose objects a condition on the storage class exempts from the rule.
     pub exempt_tiers: Vec<usize>,
     /// Whether the storage class of an object decides if the rule deletes it.
@@ -178,6 +180,10 @@ impl LifecycleFile {
         })?;
 
         Ok(Self { is_given: true, rules, ..Self::default() })
+    }
+
+    pub fn has_noncurrent_rule(&self, bucket: &str) -> bool {
+        self.configuration(bucket).any(|(_, rule)| rule.is_for_noncurrent)
     }
 
     /// After how many days a bucket's noncurrent versions are deleted.

@@ -410,6 +410,7 @@ impl LogBuilder {
     fn add_row(&mut self, kind: RowKind, listing: Listing<'_>) -> Option<u32> {
         let bucket = self.bucket_number(listing.bucket)?;
         self.listed_buckets.insert(bucket);
+        self.stats.inventory.shows_versions |= listing.version.is_some();
 
         let object = self.index.find(bucket, listing.key);
         let place = RowPlace {

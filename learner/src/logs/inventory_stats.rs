@@ -16,6 +16,9 @@ use crate::text::{days, size};
 /// The log of a bucket begins late if it lacks more than this part of the whole log's period.
 const LATE_PART: u64 = 4;
 
+/// Snapshots rule out transitions if they exceed this part of the current bytes.
+const SNAPSHOTS_PART: u128 = 4;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct InventoryStats {
     /// Files that were read. Without any, there is nothing to warn of.
@@ -46,6 +49,14 @@ pub struct InventoryStats {
     pub noncurrent_classes: BTreeMap<String, u64>,
     #[serde(skip)]
     pub locked: LockedBytes,
+    /// Whether an inventory would list noncurrent versions.
+    #[serde(skip)]
+    pub shows_versions: bool,
+    /// The bytes of Azure's snapshots, and of the current objects in tables.
+    #[serde(skip)]
+    pub snapshot_bytes: u128,
+    #[serde(skip)]
+    pub current_bytes: u128,
     /// Whether an inventory has a field for the end of a retention period.
     #[serde(skip)]
     pub shows_locks: bool,
@@ -74,6 +85,11 @@ pub struct InventoryStats {
 }
 
 impl InventoryStats {
+    /// Azure bills a snapshot in full once the tier of its blob is set, so a transition may then add to the cost.
+    pub fn has_many_snapshots(&self) -> bool {
+        self.snapshot_bytes * SNAPSHOTS_PART > self.current_bytes
+    }
+
     /// Fails if an earlier input is of another Azure storage account. Containers of the same name would count as one.
     pub fn check_account(&mut self, account: &str) -> Result<(), Error> {
         let first = self.account.get_or_insert_with(|| account.to_owned());

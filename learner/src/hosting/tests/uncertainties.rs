@@ -269,3 +269,45 @@ fn reads_that_have_just_begun_rule_out_retrieval_fees() {
     assert!(find(&hosting, option::AGE_RULE).objection.as_ref().unwrap().contains("risen"));
     assert!(hosting.verdict.concat().contains("reads have risen"), "{:?}", hosting.verdict);
 }
+
+#[test]
+fn a_rule_for_noncurrent_versions_keeps_the_transitions_if_no_inventory_lists_versions() {
+    let advice = |noncurrent_days: Option<u32>| {
+        let uploads = (0..200).map(|day| line(day, &format!("exports/{}", day % 7), "PUT", TB));
+        let mut rule = json!({ "ID": "cold", "Status": "Enabled", "Transitions": [{ "Days": 0, "StorageClass": "GLACIER_IR" }] });
+        if let Some(days) = noncurrent_days {
+            rule["NoncurrentVersionExpiration"] = json!({ "NoncurrentDays": days });
+        }
+
+        let rules = json!({ "Rules": [rule] }).to_string();
+        Simulation::with_rules(books::builtin(), read(&String::from_iter(uploads)), &rules).advice
+    };
+
+    assert_eq!(advice(None).dropped_rules, ["cold"]);
+
+    let versioned = advice(Some(365));
+    assert_eq!(versioned.dropped_rules, [""; 0]);
+    assert!(versioned.uncertainties.concat().contains("no inventory lists those"));
+}
+
+#[test]
+fn azure_blobs_with_snapshots_get_no_transitions() {
+    let simulate = |snapshots: &str| {
+        let inventory = format!(
+            "Name,Content-Length,Last-Modified,AccessTier,Snapshot\nb/disk,{TB},2023-01-01T00:00:00Z,Hot,\n{snapshots}"
+        );
+        let log = read_with_inventory(
+            &(line(0, "small", "GET", 1) + &line(365, "small", "GET", 1)),
+            &inventory,
+        );
+
+        let simulation = Simulation::with_rules(books::named("azure-eastus").unwrap(), log, "");
+        let hosting = simulation.compare(&Assumptions::default());
+        (simulation.advice.rules.len(), hosting.recommended)
+    };
+
+    assert_eq!(simulate("").0, 1);
+
+    let snapshot = format!("b/disk,{TB},2023-01-01T00:00:00Z,Hot,2023-02-01T00:00:00Z\n");
+    assert_eq!(simulate(&snapshot), (0, option::STAY.to_owned()));
+}

@@ -59,6 +59,9 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
 
     rule.some_uploads_days = found.abort_incomplete_multipart_upload.days;
     let expiration = found.noncurrent_version_expiration;
+    rule.is_for_noncurrent =
+        expiration.days.is_some() || !found.noncurrent_version_transitions.is_empty();
+
     if filter.tag.is_some() || !filter.tags.is_empty() {
         let keeps_newest = expiration.newer_noncurrent_versions.is_some_and(|count| count > 0);
         rule.selected_versions_days = if keeps_newest { Some(u32::MAX) } else { expiration.days };

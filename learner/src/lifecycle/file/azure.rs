@@ -50,6 +50,7 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
         return Ok(rule);
     }
 
+    rule.is_for_noncurrent = actions.contains_key("version");
     let versions_days = actions.get("version").and_then(|all| age_days(all.get("delete")?));
     if !filters.blob_index_match.is_empty() {
         rule.selected_versions_days = versions_days;

@@ -102,6 +102,7 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     let is_of_noncurrent = condition.is_live == Some(false)
         || condition.days_since_noncurrent_time.is_some()
         || condition.num_newer_versions.is_some();
+    rule.is_for_noncurrent = is_of_noncurrent;
     let is_of_all = condition.matches_prefix.is_empty();
 
     // Both ages must be reached, and neither implies the other.

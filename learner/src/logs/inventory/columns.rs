@@ -248,8 +248,9 @@ impl<'a> Columns<'a> {
             stats.locked.add(version, stats.table_listed_s);
         }
         if !matches!(self.text(row, Field::Snapshot), "" | "0") {
+            log.stats().snapshot_bytes += u128::from(size_bytes);
             log.stats().note(
-                "snapshots are not counted: Azure bills only their changed blocks, which no inventory shows, and no recommended rule deletes them",
+                "snapshots are not counted: Azure bills only their changed blocks until the tier of their blob is set, and then all blocks; no transition is recommended if they exceed a quarter of the data",
             );
             return Ok(());
         }
@@ -268,6 +269,7 @@ impl<'a> Columns<'a> {
         if self.is_former(row) {
             log.add_noncurrent(listing);
         } else {
+            log.stats().current_bytes += u128::from(size_bytes);
             log.stats().encryption.add(self.text(row, Field::Encryption), size_bytes);
             log.add_current(listing);
         }
