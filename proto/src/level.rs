@@ -108,8 +108,9 @@ pub const TRANSFER_LEVEL: u32 = 23;
 /// From this level on, nodes meter cloud backends in a cluster without a price book.
 pub const TIER_BOOKS_LEVEL: u32 = 23;
 
-/// From this level on, a locked replica is queued for plain S3 services even if it arrives below a newer version.
-pub const LOCKED_ARRIVALS_LEVEL: u32 = 23;
+/// From this level on, plain S3 services get the changed tags and locks of replicas, and locked replicas that arrive
+/// below a newer version.
+pub const REPLICA_LOCKS_LEVEL: u32 = 23;
 
 /// The level that every release can apply.
 pub const COMMAND_LEVEL_MIN: u32 = 1;

@@ -54,7 +54,7 @@ pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> ApplyResul
     migration_changes::note_change(context, set.target.bucket, &bucket);
     let Target { bucket, key, .. } = &set.target;
     if !matches!(set.guard, Guard::Acl(_)) {
-        unsent::queue_changed(context, *bucket, key, &changed, &[]);
+        unsent::queue_changed(context, *bucket, key, &changed, &[], unsent::ChangedIn::ThisRegion);
     }
     let happening = match set.guard {
         Guard::Acl(_) => Happening::AclChanged,

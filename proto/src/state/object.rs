@@ -167,7 +167,14 @@ pub(crate) fn set_tags(
     if bucket.shared.is_some() {
         let changed = &mut tagged.replication.tags_changed;
         *changed = Some(context.writer().id_after(*changed));
-        unsent::queue_changed(context, target.bucket, &target.key, &tagged, &former_tags);
+        unsent::queue_changed(
+            context,
+            target.bucket,
+            &target.key,
+            &tagged,
+            &former_tags,
+            unsent::ChangedIn::ThisRegion,
+        );
     }
     if let Body::Original { is_retagged, .. } = &mut tagged.body {
         *is_retagged = true;

@@ -126,10 +126,16 @@ fn merge(
     let Target { bucket, key, .. } = &put.target;
     if let Some(merged) = merged {
         version::update(context, *bucket, key, &merged);
-        // A third region may have lacked the version when it was told, so its writer passes the change on.
-        if own.replication.status != ReplicationStatus::Replica {
-            unsent::queue_changed(context, *bucket, key, &merged, &own.attributes.tags);
-        }
+
+        let former_tags = &own.attributes.tags;
+        unsent::queue_changed(
+            context,
+            *bucket,
+            key,
+            &merged,
+            former_tags,
+            unsent::ChangedIn::OtherRegion,
+        );
     }
     Ok(())
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::id::{BucketId, VersionId};
-use crate::level::LOCKED_ARRIVALS_LEVEL;
+use crate::level::REPLICA_LOCKS_LEVEL;
 use crate::name::ObjectKey;
 use crate::object::guards::Encryption;
 use crate::object::replication_status::ReplicationStatus;
@@ -26,6 +26,13 @@ pub(crate) struct Wanted<'a> {
     pub rule: &'a ReplicationRule,
     pub lane: Lane,
     pub is_whole: bool,
+}
+
+/// Where the tags or locks of a version were changed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ChangedIn {
+    ThisRegion,
+    OtherRegion,
 }
 
 /// The rules of a bucket, by falling priority.
@@ -105,7 +112,7 @@ pub(crate) fn queue_noncurrent_arrival(
 ) {
     let is_locked =
         matches!(entry, VersionEntry::Object(version) if version.has_shared_lock(context.now));
-    if !is_locked || context.level < LOCKED_ARRIVALS_LEVEL {
+    if !is_locked || context.level < REPLICA_LOCKS_LEVEL {
         return;
     }
 
@@ -154,6 +161,7 @@ pub(crate) fn queue_changed(
     key: &ObjectKey,
     version: &Version,
     former_tags: &[(String, String)],
+    changed_in: ChangedIn,
 ) {
     let is_replica = match version.replication.status {
         ReplicationStatus::Unasked | ReplicationStatus::Local => return,
@@ -163,12 +171,30 @@ pub(crate) fn queue_changed(
         ReplicationStatus::Replica => true,
     };
     let (rules, entry) = (rules(context.tables, bucket), &VersionEntry::Object(version.clone()));
+
+    // A plain S3 service gets replicas from this region, so their writer may have no rule for it.
+    let remotes = rules.iter().map(|rule| rule.remote.as_str());
+    let services: BTreeSet<&str> = remotes
+        .filter(|remote| {
+            is_replica
+                && context.level >= REPLICA_LOCKS_LEVEL
+                && rows::unsent::is_foreign(context.tables, remote)
+        })
+        .collect();
+
+    // A third region may have lacked the version when it was told, so its writer passes every change on.
+    let is_sent = |rule: &ReplicationRule| {
+        !is_replica
+            || rule.sends_replica_changes && changed_in == ChangedIn::ThisRegion
+            || services.contains(rule.remote.as_str())
+    };
+
     skipped::count_while_disabled(context, bucket, &rules, |rule| {
-        rule.matches(key, entry.tags()) && (rule.sends_replica_changes || !is_replica)
+        rule.matches(key, entry.tags()) && is_sent(rule)
     });
     let selects =
         |rule: &ReplicationRule| rule.selects(key, entry.tags()) || rule.selects(key, former_tags);
-    for rule in deciding(&rules, selects).filter(|rule| !is_replica || rule.sends_replica_changes) {
+    for rule in deciding(&rules, selects).filter(|rule| is_sent(rule)) {
         if rule.excludes(entry) {
             continue;
         }

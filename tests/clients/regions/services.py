@@ -5,10 +5,11 @@ import os
 import re
 import time
 
-from case import equal, eventually, fill, keys, put, status_of
+from case import equal, eventually, fill, keys, put, refused, status_of
 from cluster import BUCKET, REGION
 from gateway import Gateway, error
 from harness import check
+from sites import joined
 
 ENCRYPTION = "x-amz-server-side-encryption"
 # An object must be this much older than a bucket's date to show that the date is not the bucket's creation.
@@ -127,3 +128,22 @@ def changed_date(case):
 
     change_date(datetime.datetime(2020, 1, 1, tzinfo=datetime.UTC))
     eventually(lambda: "old/00000" in keys(there), "a refill")
+
+
+def rule_at_one_site(case):
+    """A site's rule for a service also sends the changes of another site's objects, and no client can delete it."""
+    eu, us = joined(case, "eu", "us")
+    there = case.region("there")
+    there.make_versioned()
+    set_remote(eu, Gateway(case, there))
+    replicate(eu)
+
+    put(us, "ledger", b"x")
+    eventually(lambda: keys(there) == ["ledger"], "the replica at the service")
+
+    tags = [{"Key": "audited", "Value": "yes"}]
+    us.s3.put_object_tagging(Bucket=BUCKET, Key="ledger", Tagging={"TagSet": tags})
+    eventually(lambda: there.s3.get_object_tagging(Bucket=BUCKET, Key="ledger")["TagSet"] == tags, "its new tags")
+
+    with refused("AccessDenied", "only an operator"):
+        eu.s3.delete_bucket_replication(Bucket=BUCKET)

@@ -52,7 +52,8 @@ pub fn after_deletion(
         return Ok(Replication::default());
     };
 
-    if of_operators.len() == former.rules.len() {
+    // No client can remove the rules between sites either.
+    if of_operators.len() == former.rules.iter().filter(|rule| !rule.is_of_site()).count() {
         let message = format!(
             "{remote} is a plain S3 service, so only an operator can remove rules for it: \
              `vaultaire bucket replicate {} --to {remote} --stop`. Nothing was changed.",

@@ -83,7 +83,7 @@ impl SharedBlob {
             return Ok(None);
         };
         let remotes = region_clients::all(catalog, STALE).await?;
-        let mut unasked = match version.replication.status == ReplicationStatus::Replica {
+        let unknown_sender = match version.replication.status == ReplicationStatus::Replica {
             true => unknown_sender(catalog, *bucket, &remotes).await?,
             false => None,
         };
@@ -94,12 +94,9 @@ impl SharedBlob {
         sources.retain(|source| {
             source.remote.foreign_region.is_none() || source.is_of_rule && !is_sse_c
         });
-        sources.retain(|source| {
-            let hindrance = hindrance(&source.remote);
-            let is_open = hindrance.is_none();
-            unasked = unasked.take().or(hindrance);
-            is_open
-        });
+        let unasked =
+            unknown_sender.or_else(|| best_advice(sources.iter().map(|source| &source.remote)));
+        sources.retain(|source| hindrance(&source.remote).is_none());
         Ok(Some(Self { key: key.clone(), version, place, sources, unasked }))
     }
 
@@ -170,11 +167,20 @@ async fn unknown_sender(
     }))
 }
 
+/// A region returns the version itself. A copy from a plain S3 service is a new write, and so the last resort.
+fn best_advice<'a>(remotes: impl Iterator<Item = &'a Remote>) -> Option<String> {
+    let hindered =
+        remotes.filter_map(|remote| Some((remote.foreign_region.is_some(), hindrance(remote)?)));
+    hindered.min_by_key(|(is_service, _)| *is_service).map(|(_, advice)| advice)
+}
+
 /// Why a remote must not be asked. A cluster that is restored for a test has its remotes paused, and must not download
 /// all their data.
 fn hindrance(Remote { name, is_paused, foreign_region, .. }: &Remote) -> Option<String> {
     match (foreign_region, is_paused) {
-        (Some(_), _) => Some(format!("{name} may have it: copy it back with any S3 client")),
+        (Some(_), _) => Some(format!(
+            "{name} may have it: copy it back with any S3 client, unless its key has been overwritten or deleted since"
+        )),
         (None, true) => Some(format!(
             "{name} may have it, and is paused: after `vaultaire replication remote resume {name}` it is fetched"
         )),
@@ -310,6 +316,20 @@ impl Holders {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_paused_region_is_advised_before_a_plain_service() {
+        let service = Remote {
+            name: "minio".to_owned(),
+            foreign_region: Some(String::new()),
+            ..Remote::default()
+        };
+        let region = Remote { name: "us".to_owned(), is_paused: true, ..Remote::default() };
+
+        let advice = best_advice([&service, &region].into_iter()).unwrap();
+        assert!(advice.contains("remote resume us"), "{advice}");
+        assert!(best_advice([&service].into_iter()).unwrap().contains("copy it back"));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn what_fails_again_rests_longer_until_it_succeeds() {

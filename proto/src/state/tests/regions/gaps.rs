@@ -167,3 +167,28 @@ fn a_locked_version_that_arrives_below_a_newer_one_is_queued_for_a_plain_service
     assert!(!is_queued(true, false, true));
     assert!(!is_queued(true, true, false), "nodes of an earlier release would not add the row");
 }
+
+#[test]
+fn a_change_from_the_writing_region_is_passed_on_only_to_a_plain_service() {
+    let is_queued = |is_foreign: bool, is_upgraded: bool| {
+        let (mut eu, mut us) = eu_and_us();
+        eu.put("ledger");
+        eu.send_all(&mut us);
+
+        us.set_rules(vec![ReplicationRule { sends_replica_changes: true, ..rule("s3") }]);
+        us.scopes_retries = is_upgraded;
+        let contact = Contact { remote: "s3".to_owned(), is_foreign, ..Contact::default() };
+        us.shard.done(Operation::ReplicasSent(ReplicasSent { contact, links: Vec::new() }));
+
+        eu.wait_ms(1);
+        eu.tag("ledger", None, "audited");
+        eu.send_all(&mut us);
+
+        us.check();
+        !us.parcels("s3", Lane::New).is_empty()
+    };
+
+    assert!(is_queued(true, true));
+    assert!(!is_queued(false, true));
+    assert!(!is_queued(true, false), "nodes of an earlier release would not add the row");
+}
