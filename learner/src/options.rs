@@ -18,6 +18,8 @@ pub struct Invocation {
     /// The command with its log and inventories, and the options that rules depend on.
     pub inputs: String,
     pub options: String,
+    /// The option `--lifecycle`, if it was given.
+    pub lifecycle: String,
     /// The file that `--rules` has written.
     pub rules_path: Option<String>,
 }

@@ -29,6 +29,7 @@ pub const SAVING_MIN_NANOUSD: i128 = 5_000_000;
 /// The file names that commands use if the owner has given none.
 const RULES_PATH: &str = "rules.json";
 pub const PRESENT_PATH: &str = "present.json";
+const REFETCHED_PATH: &str = "refetched.json";
 
 /// A price book without egress fees.
 const FREE_EGRESS_BOOK: &str = "cloudflare-r2";
@@ -327,19 +328,31 @@ impl Writer<'_> {
     /// The commands that write the rule file, unless that was done, and apply it. A file replaces all rules, so the
     /// bucket's current rules are fetched first.
     fn set_rules(&self, versions_days: Option<u32>) -> Vec<String> {
-        let (change, Invocation { inputs, options, rules_path }) =
-            (&self.advice.change, self.invocation);
+        let change = &self.advice.change;
+        let Invocation { inputs, options, lifecycle, rules_path } = self.invocation;
         let is_one_file = self.is_one_file();
         let path = rules_path.as_deref().unwrap_or(RULES_PATH);
         let (mut commands, mut more) = (Vec::new(), String::new());
-        if !change.present.is_given {
-            commands.push(format!("{} > {PRESENT_PATH}", self.fetch_rules(is_one_file)));
-            more += &format!(" --lifecycle {PRESENT_PATH}");
+
+        // The owner may have applied the recommended expiration, which a file from the earlier rules would remove.
+        let may_be_outdated = versions_days.or(change.versions_days).is_none()
+            && self.advice.noncurrent_versions.expirable.versions > 0;
+        let fetched = match change.present.is_given {
+            false => Some(PRESENT_PATH),
+            true => may_be_outdated.then_some(REFETCHED_PATH),
+        };
+        if let Some(fetched) = fetched {
+            commands.push(format!("{} > {fetched}", self.fetch_rules(is_one_file)));
+            more += &format!(" --lifecycle {fetched}");
         }
+
+        let lifecycle = if fetched.is_some() { "" } else { lifecycle };
         more.extend(versions_days.map(|days| format!(" --keep-versions {days}")));
         if rules_path.is_none() || !more.is_empty() {
-            commands
-                .push(format!("{inputs}{options}{more} --policies none --rules {}", quoted(path)));
+            commands.push(format!(
+                "{inputs}{options}{lifecycle}{more} --policies none --rules {}",
+                quoted(path)
+            ));
         }
         match (path.ends_with(".tf"), is_one_file) {
             (true, _) => {

@@ -103,6 +103,10 @@ impl Advice {
 
         let checks = [
             (
+                !log.inventory.unlogged_buckets.is_empty(),
+                "the log has no request to a bucket of the inventory, which may not be logged",
+            ),
+            (
                 self.may_lack_versions(),
                 "a current rule is for noncurrent versions, and no inventory lists those",
             ),

@@ -29,6 +29,8 @@ pub struct StorageCosts {
     pub feature: Feature,
     pub average_nanousd: f64,
     pub next_nanousd: f64,
+    /// The bytes of the next year as a share of those in the log.
+    pub bytes_share: f64,
 }
 
 /// A future in which only a share of each cost of the log remains.
@@ -123,14 +125,9 @@ impl Trends {
         }
     }
 
-    /// `stored_bytes` is the average of the log, and `next_bytes` that of the next year. `staying` begins with changing nothing.
-    pub fn scenarios(
-        &self,
-        stored_bytes: f64,
-        next_bytes: f64,
-        staying: &[StorageCosts],
-    ) -> Vec<Scenario> {
-        let cooled = self.cooled(next_bytes / stored_bytes, staying);
+    /// `stored_bytes` is the average of the log. `staying` begins with changing nothing.
+    pub fn scenarios(&self, stored_bytes: f64, staying: &[StorageCosts]) -> Vec<Scenario> {
+        let cooled = self.cooled(staying);
         [self.shrinking(stored_bytes), cooled, self.without_burst(), self.fewer_reads()]
             .into_iter()
             .flatten()
@@ -138,21 +135,23 @@ impl Trends {
     }
 
     /// The current rules keep the data in much cheaper classes after the log than during it.
-    fn cooled(&self, bytes_share: f64, staying: &[StorageCosts]) -> Option<Scenario> {
+    fn cooled(&self, staying: &[StorageCosts]) -> Option<Scenario> {
         let share = |costs: &StorageCosts| costs.next_nanousd / costs.average_nanousd;
-        let unchanged =
-            staying.first().filter(|costs| share(costs) < NOTABLE_SHARE * bytes_share)?;
+        let price_share = staying.first().map(|unchanged| share(unchanged) / unchanged.bytes_share);
+        let price_share = price_share.filter(|share| *share < NOTABLE_SHARE)?;
 
+        // All other options store the same versions, which are fewer with `--keep-versions`.
+        let bytes_share = staying.last()?.bytes_share;
         let read_share = self.read_share_of_last(LAST_DAYS.min(self.window.days()));
 
         Some(Scenario {
             storage_share: bytes_share,
             staying_shares: staying.iter().map(|costs| (costs.feature, share(costs))).collect(),
             // Owners move data to colder classes once it is read less.
-            traffic_share: read_share.min(share(unchanged) / bytes_share),
+            traffic_share: read_share.min(price_share),
             reason: format!(
                 "without any change, colder classes lower the price of storage by {:.0} % in the next year",
-                (1.0 - share(unchanged) / bytes_share) * 100.0
+                (1.0 - price_share) * 100.0
             ),
         })
     }

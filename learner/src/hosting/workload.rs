@@ -69,6 +69,7 @@ struct FeatureSums<'a> {
     ledger: Ledger<'a>,
     /// The sum of [`Horizon::weighted_price`].
     weighted_price: u128,
+    byte_seconds: u128,
     next_year: YearSums,
 }
 
@@ -152,6 +153,8 @@ impl<'a> Workload<'a> {
                 feature,
                 average_nanousd: (storage as f64 * MONTH_DAYS / spans.storage_days).max(1.0),
                 next_nanousd: next_year.month_nanousd,
+                bytes_share: next_year.stored_bytes * spans.storage_days * DAY_S as f64
+                    / own.byte_seconds as f64,
             });
             features.push(FeatureBill {
                 feature,
@@ -162,12 +165,11 @@ impl<'a> Workload<'a> {
         }
 
         let stored_bytes = sums.all.stored_bytes(spans);
-        let next_bytes = scan.next_year.averages(sums.features[0].next_year)?.stored_bytes;
         Ok(Self {
             window,
             days: window.days(),
             spans,
-            scenarios: sums.trends.scenarios(stored_bytes, next_bytes, &staying),
+            scenarios: sums.trends.scenarios(stored_bytes, &staying),
             features,
             settled_month_nanousd: settled_months.into_iter().min(),
             with_expiration: Bill::of(&sums.with_expiration, &log.names)?.by_kind,
@@ -206,6 +208,7 @@ impl<'a> Scan<'a> {
         let feature = FeatureSums {
             ledger: survey.ledger(),
             weighted_price: 0,
+            byte_seconds: 0,
             next_year: YearSums::default(),
         };
 
@@ -243,6 +246,7 @@ impl<'a> Scan<'a> {
                 continue;
             };
             self.charge(&cards, &life, &itinerary, &mut own.ledger);
+            own.byte_seconds += byte_seconds(life.size_bytes, life.from_s, life.until_s);
 
             if is_lasting {
                 let due = replay.due_steps(version, rules, life.from_s);
@@ -412,6 +416,7 @@ impl Sums<'_> {
         for (own, theirs) in self.features.iter_mut().zip(other.features) {
             own.ledger.merge(theirs.ledger);
             own.weighted_price += theirs.weighted_price;
+            own.byte_seconds += theirs.byte_seconds;
             own.next_year.merge(theirs.next_year);
         }
 

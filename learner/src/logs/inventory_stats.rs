@@ -79,6 +79,8 @@ pub struct InventoryStats {
     /// Buckets without any request in the log. All their objects count as never read.
     pub buckets_elsewhere: u64,
     pub first_bucket_elsewhere: Option<String>,
+    #[serde(skip)]
+    pub unlogged_buckets: BTreeSet<String>,
     /// The buckets whose first access is long after the start of the log, with the days between.
     #[serde(skip)]
     pub late_buckets: BTreeMap<String, u64>,
@@ -134,6 +136,7 @@ impl InventoryStats {
             listed.iter().filter(|bucket| (**bucket as usize) < logged).count() as u64;
         self.buckets_elsewhere = listed.len() as u64 - self.buckets_in_log;
         self.first_bucket_elsewhere = names.buckets.get(logged).cloned();
+        self.unlogged_buckets = names.buckets.iter().skip(logged).cloned().collect();
     }
 
     /// `first_access_s` has the listed buckets that the log accesses.

@@ -99,7 +99,9 @@ impl ReadStats {
 
     /// Whether the log may understate the reads of a bucket.
     pub fn may_lack_reads_of(&self, bucket: &str) -> bool {
-        self.may_lack_reads() || self.inventory.late_buckets.contains_key(bucket)
+        self.may_lack_reads()
+            || self.inventory.late_buckets.contains_key(bucket)
+            || self.inventory.unlogged_buckets.contains(bucket)
     }
 
     /// Warnings for the reader of the results. Empty: the log is fine.

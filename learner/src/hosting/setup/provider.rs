@@ -94,6 +94,12 @@ impl Setup<'_> {
                                rules, the data grows and costs more than estimated. The age of an \
                                object starts again when it is copied, which the exit fee includes."
                 .to_owned();
+        instruction.extend(self.new_expiration_days().map(|days| {
+            format!(
+                " The estimate also assumes a rule that deletes noncurrent versions after {}.",
+                text::days(days.into())
+            )
+        }));
         instruction
             .extend(book.and_then(providers::retention_advice).map(|advice| format!(" {advice}")));
         self.step(&instruction, Vec::new());

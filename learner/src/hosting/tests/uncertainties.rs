@@ -311,3 +311,18 @@ fn azure_blobs_with_snapshots_get_no_transitions() {
     let snapshot = format!("b/disk,{TB},2023-01-01T00:00:00Z,Hot,2023-02-01T00:00:00Z\n");
     assert_eq!(simulate(&snapshot), (0, option::STAY.to_owned()));
 }
+
+#[test]
+fn a_bucket_that_the_log_lacks_gets_no_retrieval_fees() {
+    let rows = ["b", "unlogged"]
+        .map(|bucket| format!("{bucket},data,{TB},2023-01-01T00:00:00Z,STANDARD\n"));
+    let inventory = format!("Bucket,Key,Size,LastModifiedDate,StorageClass\n{}", rows.concat());
+    let log = read_with_inventory(
+        &(line(0, "small", "GET", 1) + &line(365, "small", "GET", 1)),
+        &inventory,
+    );
+
+    let advice = Simulation::with_rules(books::named("gcs-us-central1").unwrap(), log, "").advice;
+    assert_eq!(Vec::from_iter(advice.rules.iter().map(|row| row.rule.bucket.as_str())), ["b"]);
+    assert!(advice.uncertainties.concat().contains("may not be logged"));
+}

@@ -631,3 +631,37 @@ fn the_printed_commands_expire_no_version_while_the_current_rules_are_unknown() 
     assert!(!unknown.contains("--keep-versions") && !unknown.contains("put-bucket"), "{unknown}");
     assert!(commands(options(&[])).contains("--keep-versions 30"));
 }
+
+#[test]
+fn a_new_expiration_is_no_colder_class_and_is_named_in_the_steps_of_a_move() {
+    let versions = daily(200, |written| Version {
+        key: "dump".to_owned(),
+        replaced: Some(written + 1.0),
+        ..Version::default()
+    });
+    let options = Options { versions_days: Some(21), ..options(&[]) };
+    let simulation = Simulation::of_log(Inputs::of_days(200).read(&versions), options);
+
+    let hosting = simulation.compare(&outside());
+    let reasons =
+        String::from_iter(hosting.options.iter().map(|option| option.uncertainties.concat()));
+    assert!(
+        !(hosting.verdict.concat() + &reasons).contains("without any change"),
+        "{:?}",
+        hosting.verdict
+    );
+
+    let steps = simulation.setup(&outside(), "backblaze-b2")[setup::STEPS_FILE].replace("\n#", "");
+    assert!(steps.contains("deletes noncurrent versions after 21 days"), "{steps}");
+}
+
+#[test]
+fn the_commands_for_transitions_keep_an_expiration_that_was_applied_before() {
+    let simulation = simulate(&old_versions("STANDARD", ""), &Inputs::of_days(200), &[]);
+    assert!(expiration(&simulation).is_some());
+
+    let rules =
+        simulation.advice.actions.iter().find(|action| action.what == ActionKind::Rules).unwrap();
+    assert!(rules.commands[0].contains("get-bucket-lifecycle-configuration"), "{rules:?}");
+    assert!(rules.commands[1].contains("--lifecycle refetched.json"), "{rules:?}");
+}

@@ -198,13 +198,13 @@ impl Args {
         inputs += &option("--adopted", self.adopted.clone());
         let options = [
             option("--prices", self.prices.clone()),
-            option("--lifecycle", self.lifecycle.as_deref().map(shown)),
             option("--keep-versions", self.keep_versions.map(|days| days.to_string())),
             if self.allow_archive { " --allow-archive" } else { "" }.to_owned(),
         ];
         Invocation {
             inputs,
             options: options.concat(),
+            lifecycle: option("--lifecycle", self.lifecycle.as_deref().map(shown)),
             rules_path: self.rules.as_deref().map(shown),
         }
     }
