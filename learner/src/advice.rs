@@ -189,7 +189,7 @@ impl Advice {
             advice.can_absorb(besides::metadata_surcharge_month(&survey, tiers))
         });
 
-        let plan = advice.plan(evidence, &schedules, &buckets);
+        let plan = advice.plan(evidence, &schedules, &buckets, options);
         advice.planned_rules = advice.rules_after_change(book)?;
         let rules_saving_nanousd = survey.backtest(&advice.planned_rules, &mut found.folders)?;
         advice.foresee(evidence, (&buckets, &plan), &mut found.folders)?;
@@ -236,7 +236,7 @@ impl Advice {
         let mut advice = Self::new(book, options, &names, &stats, &classes, noncurrent)?;
         let evidence = Evidence { book, period: Period::new(book, 0, 0) };
         let schedules = advice.schedules(book, options, UNLOGGED_DAYS_MIN);
-        let plan = advice.plan(evidence, &schedules, &buckets);
+        let plan = advice.plan(evidence, &schedules, &buckets, options);
         advice.foresee(evidence, (&buckets, &plan), &mut folders)?;
         advice.objects = folders.iter().map(|folder| folder.objects).sum();
         advice.paid.month_nanousd = unread::month(book, &buckets);
@@ -309,8 +309,11 @@ impl Advice {
         evidence: Evidence<'a>,
         schedules: &'a [schedules::Schedule],
         buckets: &'a [Bucket],
+        options: &Options,
     ) -> Plan<'a> {
-        let Some(provider) = self.rules_provider else { return Plan::default() };
+        let Some(provider) = self.rules_provider.filter(|_| !options.keeps_transitions) else {
+            return Plan::default();
+        };
         let chooser =
             Chooser { evidence, provider, schedules, base: &self.change, stats: &self.log };
 
@@ -354,6 +357,11 @@ impl Advice {
             self.change.buckets.iter().any(|bucket| self.log.may_lack_reads_of(bucket));
 
         self.can_absorb(surcharge) && !lacks_reads
+    }
+
+    /// Whether the owner may add an expiration of noncurrent versions that the rules of this advice lack.
+    pub fn may_gain_expiration(&self) -> bool {
+        self.change.versions_days.is_none() && self.noncurrent_versions.expirable.versions > 0
     }
 
     /// The file of rules as JSON. None: there is none to write.

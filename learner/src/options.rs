@@ -40,6 +40,8 @@ pub struct Options {
     pub mover: Mover,
     /// New rules delete noncurrent versions after this many days. None: they delete none.
     pub versions_days: Option<u32>,
+    /// Whether the advice neither adds nor removes transitions.
+    pub keeps_transitions: bool,
     /// The risk budget of each bucket under `guarded`. None: a cluster's default.
     pub budget: Option<NanoUsd>,
     /// The tier to which `guarded` writes new objects, and against which it counts its losses and savings. None: the
@@ -81,6 +83,7 @@ impl Default for Options {
             present_rules: LifecycleFile::default(),
             mover: Mover::Provider,
             versions_days: None,
+            keeps_transitions: false,
             budget: None,
             baseline: None,
             bills: Vec::new(),

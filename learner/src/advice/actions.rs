@@ -161,7 +161,7 @@ impl Writer<'_> {
         let has_wide_range =
             advice.logged.is_none() || month.saving_low_nanousd * 2 < month.saving_nanousd;
         Some(Action {
-            commands: self.set_rules(None),
+            commands: self.set_rules(),
             is_at_most: has_wide_range || assumes_growth || !advice.uncertainties.is_empty(),
             ..Action::new(ActionKind::Rules, title, month.saving_nanousd, details)
         })
@@ -205,7 +205,7 @@ impl Writer<'_> {
                 let details = format!(
                     "Object listings do not show their parts. The rules file aborts them after {UPLOAD_DAYS} days."
                 );
-                (ActionKind::UnfinishedUploads, "Give up", details, self.set_rules(None))
+                (ActionKind::UnfinishedUploads, "Give up", details, self.set_cleanup_rules(None))
             }
             BesideKind::Lists => {
                 let details = "A program that lists again and again can list less often, or read a daily inventory in the bucket LISTS instead.".to_owned();
@@ -278,7 +278,7 @@ impl Writer<'_> {
             );
             self.repeat_with_current_rules()
         } else {
-            self.set_rules(change.versions_days.is_none().then_some(days))
+            self.set_cleanup_rules(change.versions_days.is_none().then_some(days))
         };
 
         // A current rule may already expire some of the versions, for example by their tags.
@@ -325,35 +325,65 @@ impl Writer<'_> {
         )
     }
 
-    /// The commands that write the rule file, unless that was done, and apply it. A file replaces all rules, so the
-    /// bucket's current rules are fetched first.
-    fn set_rules(&self, versions_days: Option<u32>) -> Vec<String> {
-        let change = &self.advice.change;
+    /// The commands that write the recommended rules, unless that was done, and apply them.
+    fn set_rules(&self) -> Vec<String> {
         let Invocation { inputs, options, lifecycle, rules_path } = self.invocation;
-        let is_one_file = self.is_one_file();
+        let change = &self.advice.change;
         let path = rules_path.as_deref().unwrap_or(RULES_PATH);
-        let (mut commands, mut more) = (Vec::new(), String::new());
 
         // The owner may have applied the recommended expiration, which a file from the earlier rules would remove.
-        let may_be_outdated = versions_days.or(change.versions_days).is_none()
-            && self.advice.noncurrent_versions.expirable.versions > 0;
-        let fetched = match change.present.is_given {
-            false => Some(PRESENT_PATH),
-            true => may_be_outdated.then_some(REFETCHED_PATH),
-        };
-        if let Some(fetched) = fetched {
-            commands.push(format!("{} > {fetched}", self.fetch_rules(is_one_file)));
-            more += &format!(" --lifecycle {fetched}");
-        }
-
-        let lifecycle = if fetched.is_some() { "" } else { lifecycle };
-        more.extend(versions_days.map(|days| format!(" --keep-versions {days}")));
-        if rules_path.is_none() || !more.is_empty() {
-            commands.push(format!(
-                "{inputs}{options}{lifecycle}{more} --policies none --rules {}",
+        let is_current = change.present.is_given && !self.advice.may_gain_expiration();
+        let mut commands = match (is_current, rules_path) {
+            (false, _) => self.write_from_current_rules("", path),
+            (true, None) => vec![format!(
+                "{inputs}{options}{lifecycle} --policies none --rules {}",
                 quoted(path)
-            ));
+            )],
+            (true, Some(_)) => Vec::new(),
+        };
+
+        commands.extend(self.apply(path));
+        commands
+    }
+
+    /// The commands that add only the rules for noncurrent versions and incomplete uploads, so that nobody applies a
+    /// transition unawares.
+    fn set_cleanup_rules(&self, versions_days: Option<u32>) -> Vec<String> {
+        let is_terraform =
+            self.invocation.rules_path.as_ref().is_some_and(|path| path.ends_with(".tf"));
+        let path = if is_terraform { "cleanup.tf" } else { "cleanup.json" };
+
+        let mut more = " --keep-transitions".to_owned();
+        more.extend(versions_days.map(|days| format!(" --keep-versions {days}")));
+        [self.write_from_current_rules(&more, path), self.apply(path)].concat()
+    }
+
+    /// A file replaces all rules, so it is written from those that the buckets have when the commands run.
+    fn write_from_current_rules(&self, more_options: &str, path: &str) -> Vec<String> {
+        let Invocation { inputs, options, .. } = self.invocation;
+
+        // The owner's file is the way back.
+        let fetched =
+            if self.advice.change.present.is_given { REFETCHED_PATH } else { PRESENT_PATH };
+        let fetch = format!("{} > {fetched}", self.fetch_rules(self.is_one_file()));
+        let write = format!(
+            "{inputs}{options} --lifecycle {fetched}{more_options} --policies none --rules {}",
+            quoted(path)
+        );
+
+        // Fetching fails for a bucket without rules. For one that has rules, the empty file would drop them.
+        if self.advice.change.present.rules.is_empty() {
+            vec![fetch, write]
+        } else {
+            vec![format!("{fetch} && {write}")]
         }
+    }
+
+    fn apply(&self, path: &str) -> Vec<String> {
+        let change = &self.advice.change;
+        let is_one_file = self.is_one_file();
+        let mut commands = Vec::new();
+
         match (path.ends_with(".tf"), is_one_file) {
             (true, _) => {
                 // In Terraform, Google's rules are a part of the bucket resource.

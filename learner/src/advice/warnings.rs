@@ -84,6 +84,7 @@ impl Advice {
                 self.hot
             ));
         }
+        warnings.extend(self.withheld_expiration());
         if self.may_have_autoclass() {
             warnings.push(format!(
                 "some objects are not in {}, and --lifecycle does not show whether Autoclass moves \
@@ -176,6 +177,20 @@ impl Advice {
     /// Objects may have been uploaded to a colder class, which no rule or log shows.
     pub(super) fn lacks_classes(&self) -> bool {
         self.known_classes == 0 && self.rules_provider.is_some()
+    }
+
+    /// One `--keep-versions` applies to all buckets, so one longer retention withholds the advice from the others.
+    fn withheld_expiration(&self) -> Option<String> {
+        let change = &self.change;
+        let days = self.noncurrent_versions.proposed_days;
+        change.overridden_in_words(days).filter(|_| self.may_gain_expiration())?;
+
+        let bucket =
+            change.buckets.iter().find(|bucket| !change.present.has_noncurrent_rule(bucket))?;
+        Some(format!(
+            "no deletion of noncurrent versions is recommended, because it would shorten the retention of \
+             another bucket: to see its saving in {bucket:?}, simulate that bucket alone, with --keep-versions"
+        ))
     }
 
     pub fn may_lack_versions(&self) -> bool {

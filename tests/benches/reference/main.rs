@@ -106,6 +106,7 @@ impl Comparison<'_> {
             present_rules: LifecycleFile::default(),
             mover: Mover::Provider,
             versions_days: None,
+            keeps_transitions: false,
             budget: None,
             baseline: None,
             bills: Vec::new(),

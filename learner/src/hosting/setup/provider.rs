@@ -164,6 +164,15 @@ impl Setup<'_> {
             return;
         }
 
+        if self.inputs.advice.may_gain_expiration() {
+            self.step(
+                "The following rules replace all of a bucket's rules. If those have changed since you saved \
+                 them, as after the recommended deletion of noncurrent versions, do not continue: save them \
+                 again, and repeat the simulation with a new --setup directory.",
+                Vec::new(),
+            );
+        }
+
         // Azure has one configuration for all containers.
         let buckets = std::mem::take(&mut change.buckets);
         let groups: Vec<&[String]> = match provider {

@@ -560,7 +560,12 @@ fn another_bucket_is_no_reason_to_shorten_a_retention() {
         let log = read_with_inventory(&line(1, "page", "GET", 1), &inventory);
         let present_rules = LifecycleFile::parse(&rules, &books::builtin()).unwrap();
         let options = Options { present_rules, versions_days, ..Options::default() };
-        expiration(&Simulation::of_log(log, options)).is_some()
+        let simulation = Simulation::of_log(log, options);
+
+        let is_explained =
+            simulation.advice.warnings().concat().contains("simulate that bucket alone");
+        assert_eq!(is_explained, versions_days.is_none());
+        expiration(&simulation).is_some()
     };
 
     assert!(!advises_expiration(None));
@@ -664,4 +669,34 @@ fn the_commands_for_transitions_keep_an_expiration_that_was_applied_before() {
         simulation.advice.actions.iter().find(|action| action.what == ActionKind::Rules).unwrap();
     assert!(rules.commands[0].contains("get-bucket-lifecycle-configuration"), "{rules:?}");
     assert!(rules.commands[1].contains("--lifecycle refetched.json"), "{rules:?}");
+}
+
+#[test]
+fn the_commands_for_an_expiration_add_no_transition() {
+    let log = || Inputs::of_days(200).read(&old_versions("STANDARD", ""));
+    let simulation = Simulation::of_log(log(), options(&[]));
+    let commands = &expiration(&simulation).unwrap().commands;
+    assert!(commands[1].contains("--keep-transitions --keep-versions 30"), "{commands:?}");
+
+    let rules = |keeps_transitions| {
+        let options = Options { keeps_transitions, versions_days: Some(30), ..options(&[]) };
+        Simulation::of_log(log(), options).advice.rules_json().unwrap()
+    };
+    assert!(rules(false).contains("Transitions"));
+    assert!(
+        !rules(true).contains("Transitions") && rules(true).contains("NoncurrentVersionExpiration")
+    );
+
+    let steps =
+        simulation.setup(&outside(), option::LIFECYCLE_RULES)[setup::STEPS_FILE].replace("\n#", "");
+    assert!(steps.contains("If those have changed"), "{steps}");
+}
+
+#[test]
+fn no_file_is_written_if_known_rules_cannot_be_fetched_again() {
+    let present = rule(json!({ "Filter": { "Prefix": "tmp/" }, "Expiration": { "Days": 7 } }));
+    let simulation = simulate(&old_versions("STANDARD", ""), &Inputs::of_days(31), &[present]);
+
+    let commands = &expiration(&simulation).unwrap().commands;
+    assert!(commands[0].contains("> refetched.json && "), "{commands:?}");
 }

@@ -89,6 +89,10 @@ pub struct Args {
     /// Allow rules that expire versions after they have been noncurrent for this many days.
     #[arg(help_heading = ADVICE, long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
     pub keep_versions: Option<u32>,
+    /// Leave the transitions as they are, so that --rules only adds the deletion of noncurrent
+    /// versions and incomplete uploads.
+    #[arg(help_heading = ADVICE, long, requires = "rules", conflicts_with = "setup")]
+    pub keep_transitions: bool,
     /// Also use archive tiers, whose objects must be restored before they are read.
     #[arg(help_heading = ADVICE, long)]
     pub allow_archive: bool,
