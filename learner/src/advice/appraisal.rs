@@ -52,7 +52,7 @@ pub struct Subject<'a> {
 
 impl Worth {
     /// The value of a rule that must not be written, whatever it saves elsewhere.
-    const BARRED: Self = Self([f64::NEG_INFINITY; 2]);
+    pub const BARRED: Self = Self([f64::NEG_INFINITY; 2]);
 
     pub fn proved(self) -> f64 {
         self.0[0].min(self.0[1])

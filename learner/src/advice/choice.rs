@@ -269,12 +269,22 @@ impl<'a> Chooser<'a, '_> {
 
         for subject in self.evidence.subjects(&bucket.rules, folder) {
             own.unruled += subject.unruled();
+
+            // The forecast ends an object when it is replaced, with an early deletion fee that a noncurrent version
+            // does not pay. Another rule would seem to save that fee.
+            let is_misjudged =
+                bucket.is_versioned && subject.has_turnover() && subject.movers().next().is_some();
             let (sizes, rest) = (subject.group.sizes, subject.cost(&subject.fate(dropped, &[])));
             let each = own.gains.iter_mut().zip(self.schedules).zip(&allowed);
             for ((gains, schedule), _) in
                 each.filter(|(_, allowed)| **allowed && sizes >= self.sizes_min())
             {
-                gains[sizes] = gains[sizes] + subject.gain((dropped, rest), schedule);
+                let gain = if is_misjudged {
+                    Worth::BARRED
+                } else {
+                    subject.gain((dropped, rest), schedule)
+                };
+                gains[sizes] = gains[sizes] + gain;
             }
         }
         let children =

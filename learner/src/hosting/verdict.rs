@@ -89,9 +89,10 @@ impl Judge<'_> {
     /// The option to recommend at the current provider without a cluster.
     pub fn best_provider_feature<'o>(&self, options: &'o [HostingOption]) -> &'o HostingOption {
         let cautious = self.best_cautious_feature(options);
+        let to_beat = cautious.month_nanousd.min(options[0].month_nanousd);
         let pays = |option: &HostingOption| {
             option.kind == Kind::Feature(Feature::AgeRule)
-                && cautious.month_nanousd - option.month_nanousd >= self.saving_min_nanousd()
+                && to_beat - option.month_nanousd >= self.saving_min_nanousd()
                 && self.losing_scenario(option, cautious).is_none()
         };
         self.cheapest(options, pays).unwrap_or(cautious)
@@ -133,8 +134,7 @@ impl Judge<'_> {
             logged.map_or(0, |logged| per_month(logged.rules_saving_nanousd, logged.days()));
 
         let action = self.advice.actions.iter().find(|action| action.what == ActionKind::Rules);
-        action.map_or(0, |action| action.month_nanousd)
-            + (on_all_versions - on_current.min(0)).min(0)
+        action.map_or(0, |action| action.month_nanousd) + (on_all_versions - on_current).min(0)
     }
 
     /// The monthly saving of a way of staying: in the log, or in the following year if that is known to be more.

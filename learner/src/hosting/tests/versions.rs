@@ -700,3 +700,24 @@ fn no_file_is_written_if_known_rules_cannot_be_fetched_again() {
     let commands = &expiration(&simulation).unwrap().commands;
     assert!(commands[0].contains("> refetched.json && "), "{commands:?}");
 }
+
+#[test]
+fn no_rule_is_advised_to_save_a_fee_that_noncurrent_versions_do_not_pay() {
+    let rules = [
+        rule(json!({ "Transitions": [{ "Days": 30, "StorageClass": "STANDARD_IA" }] })),
+        expiring_after(30),
+    ];
+    let versions = daily(190, |written| Version {
+        key: format!("exports/{}", (written + 200.0) as u32 % 36),
+        replaced: Some(written + 36.0),
+        deleted: Some(written + 66.5),
+        ..Version::default()
+    });
+
+    let inputs = Inputs { has_lifecycle_lines: false, ..Inputs::of_days(190) };
+    let simulation = simulate(&versions, &inputs, &rules);
+    assert_eq!(simulation.advice.rules, []);
+
+    let hosting = simulation.compare(&Assumptions::default());
+    assert!(find(&hosting, &hosting.recommended).saving_nanousd >= 0, "{:?}", hosting.verdict);
+}
