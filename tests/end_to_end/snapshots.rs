@@ -22,6 +22,9 @@ const SLOW: &str = "snapshot_bytes_per_second = \"256KiB\"\n";
 /// Longer than the other nodes keep a silent connection.
 const SILENCE: Duration = Duration::from_secs(6);
 
+/// Two for each of the five groups, since all that wait may begin at once when a transfer ends.
+const RESUMPTIONS_MAX: usize = 10;
+
 async fn put(cluster: &Cluster, numbers: Range<usize>) {
     let filler = "m".repeat(1900);
     let client = cluster.client(1);
@@ -84,4 +87,9 @@ async fn a_snapshot_whose_way_breaks_goes_on_where_it_ended() {
     cluster.wait_until("it serves", |cluster| cluster.try_run_cli(3, &["status"]).status.success());
     cluster.run_cli(1, &["cluster", "compare"]);
     assert_eq!(arrived_bytes(&cluster.node(3).data_dir), 0, "nothing of it is left");
+
+    // A group that waits for the transfer of another must not begin its own every second.
+    let logs = cluster.log(1) + &cluster.log(2);
+    let attempts = logs.matches("an interrupted snapshot transfer resumes").count();
+    assert!(attempts <= RESUMPTIONS_MAX, "{attempts} attempts");
 }

@@ -82,6 +82,10 @@ impl Replica {
         landing: &SnapshotInbox,
         head: wire::snapshot_part::Head,
     ) -> Result<wire::SnapshotProgressResponse, Refusal> {
+        // A transfer that is refused later has already used some of the sender's rate. The retries of waiting
+        // groups could use all of it, and leave none for the transfer that they wait for.
+        landing.ensure_free()?;
+
         let (_, described) = messages::read_snapshot_head(head)?;
         let received = landing.progress(self.id, described).await;
         let start = received.map(|received| received.start).unwrap_or_default();

@@ -56,6 +56,11 @@ impl SnapshotInbox {
         Arc::clone(&self.free).try_acquire_owned().map_err(|_| Refusal::Occupied)
     }
 
+    /// Fails while a snapshot is being received.
+    pub fn ensure_free(&self) -> Result<(), Refusal> {
+        if self.free.available_permits() == 0 { Err(Refusal::Occupied) } else { Ok(()) }
+    }
+
     fn path(&self, group: GroupId) -> PathBuf {
         self.folder.join(format!("group-{group}"))
     }
