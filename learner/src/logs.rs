@@ -16,6 +16,7 @@
 //! unlogged              inventory objects that the log never names, in a temporary file
 //! versions              the versions of each key in a versioned bucket; locks: the bytes under Object Lock
 //! classes               the storage class that each object is in, and when it changed
+//! cacheability          the objects that a read cache could hold
 //! access, accesses      one access; all of a log, in memory or in a temporary file
 //! read_stats, inventory_stats, reasons
 //!                       warnings about skipped or implausible input
@@ -26,6 +27,7 @@ pub mod accesses;
 pub mod azure;
 pub mod bounded;
 pub mod builder;
+pub mod cacheability;
 pub mod classes;
 pub mod cloudtrail;
 pub mod cloudwatch;
@@ -63,7 +65,6 @@ pub mod uploads;
 pub mod version_id;
 pub mod versions;
 pub mod locks;
-mod encryption;
 
 #[cfg(test)]
 mod tests;
@@ -72,6 +73,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::logs::accesses::Accesses;
+use crate::logs::cacheability::Cacheability;
 use crate::logs::classes::StorageClasses;
 use crate::logs::names::next_number;
 use crate::logs::read_stats::ReadStats;
@@ -143,6 +145,7 @@ pub struct Log {
     /// Empty unless `ReadLimits` asks for it. These objects have neither names nor accesses here.
     pub unlogged: Unlogged,
     pub classes: StorageClasses,
+    pub cacheability: Cacheability,
     /// Accesses describe only current versions.
     pub versions: VersionHistory,
     /// By object, oldest first. Only a cluster records them.

@@ -27,7 +27,7 @@ use crate::text::{days, size};
 use crate::{guard, policies};
 
 /// The cache sizes that are tried, as shares of the stored bytes.
-const CACHE_SHARES: [f64; 3] = [0.01, 0.1, 1.0];
+const CACHE_SHARES: [f64; 5] = [0.01, 0.03, 0.1, 0.3, 1.0];
 
 /// A node accepts no smaller cache.
 const CACHE_BYTES_MIN: u64 = 4 << 20;
@@ -238,17 +238,15 @@ impl<'a> Estimator<'a> {
 
         // Without clients outside, no size saves anything.
         if assumptions.outside_percent > 0 {
-            cache::replay(log, self.workload.window, &mut caches)?;
+            cache::replay(self.inputs, self.workload.window, &mut caches)?;
         }
 
         let Kind::Feature(feature) = base.kind else {
             unreachable!("a cache is compared only in front of the current provider");
         };
-        let uncacheable_share = log.stats.inventory.encryption.uncacheable_share();
-        let uncertainty = uncacheable_share.is_none().then(|| {
+        let uncertainty = log.cacheability.lacks_a_bucket(&log.names).then(|| {
             "no inventory shows whether objects are encrypted with KMS or a customer's key, which bypass the cache".to_owned()
         });
-        let bypassing = uncacheable_share.unwrap_or(0.0);
 
         let options = caches.iter().map(|cache| {
             let total_bytes = i128::from(cache.node_bytes) * i128::from(assumptions.servers);
@@ -258,9 +256,7 @@ impl<'a> Estimator<'a> {
 
             // Only clients outside use the cache. They may cause every miss of the whole log.
             let outside_bytes = self.workload.all.read_bytes() * assumptions.outside_share();
-            let missed_bytes = outside_bytes.min(cache.missed_bytes as f64);
-            let fetched_bytes =
-                self.monthly(missed_bytes + (outside_bytes - missed_bytes) * bypassing);
+            let fetched_bytes = self.monthly(outside_bytes.min(cache.missed_bytes as f64));
             let from_provider = month_egress(book, fetched_bytes).min(self.outside_egress());
             let egress = from_provider + self.inside_egress() + self.bandwidth(outside_bytes);
 

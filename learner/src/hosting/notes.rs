@@ -100,8 +100,12 @@ pub fn about_options(inputs: Inputs<'_>, options: &[HostingOption]) -> Vec<Strin
         notes.push(format!("{} is compared only if --policies includes guarded.", option::TIERING));
     }
 
-    let uncacheable_share = log.stats.inventory.encryption.uncacheable_share();
-    if assumptions.outside_percent > 0 && uncacheable_share != Some(0.0) {
+    if assumptions.outside_percent > 0 && log.cacheability.has_reads_by_part() {
+        let bypassed = "The cache saves nothing on the objects that clients read by part number.";
+        notes.push(bypassed.to_owned());
+    }
+
+    if assumptions.outside_percent > 0 && log.cacheability.may_need_keys(&log.names) {
         let bypassed =
             "The cache saves nothing on objects that are encrypted with KMS or a customer's key.";
         notes.push(bypassed.to_owned());

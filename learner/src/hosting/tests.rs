@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod autoclass;
+mod cache;
 mod one_zone;
 mod ranking;
 mod setups;

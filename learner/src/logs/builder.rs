@@ -11,6 +11,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use crate::error::Error;
 use crate::logs::access::{Access, LoggedOperation};
 use crate::logs::accesses::AccessesBuilder;
+use crate::logs::cacheability::Cacheability;
 use crate::logs::classes::StorageClasses;
 use crate::logs::duplicates::{CopyFinder, IdentifiedAccess, RequestId};
 use crate::logs::inventory_stats::InventoryStats;
@@ -78,6 +79,7 @@ pub struct LogBuilder {
     /// How many objects the log itself has, once an inventory was begun.
     logged_objects: Option<u32>,
     classes: StorageClasses,
+    cacheability: Cacheability,
     sources: Vec<Source>,
     last_line: u32,
     last_s: u64,
@@ -106,6 +108,7 @@ impl LogBuilder {
             logged_buckets: None,
             logged_objects: None,
             classes: StorageClasses::default(),
+            cacheability: Cacheability::default(),
             sources: Vec::new(),
             last_line: 0,
             last_s: 0,
@@ -136,6 +139,14 @@ impl LogBuilder {
             self.last_s = found.at_s;
         }
         Ok(())
+    }
+
+    /// Records that a read, which was already added, had a part number.
+    pub fn mark_read_by_part(&mut self, bucket: &str, key: &str) {
+        let bucket = self.bucket_number(bucket);
+        if let Some(object) = bucket.and_then(|bucket| self.index.find(bucket, key)) {
+            self.cacheability.add_read_by_part(object);
+        }
     }
 
     /// Numbers the object and the line of a request, or says why it is invalid. None: it is not kept.
@@ -391,6 +402,7 @@ impl LogBuilder {
             accesses,
             unlogged,
             classes,
+            cacheability: self.cacheability,
             versions,
             renewals,
             arrivals: BTreeMap::new(),
@@ -480,6 +492,12 @@ impl Listings for LogBuilder {
 
     fn add_delete_marker(&mut self, marker: Listing<'_>) {
         self.add_row(RowKind::DeleteMarker, marker);
+    }
+
+    fn add_encryption(&mut self, listing: Listing<'_>, status: &str) {
+        if let Some(bucket) = self.bucket_number(listing.bucket) {
+            self.cacheability.add_encryption(bucket, self.index.find(bucket, listing.key), status);
+        }
     }
 
     fn check_room(&mut self) -> Result<(), Error> {

@@ -113,7 +113,12 @@ fn take_event(record: &EventRecord, line: u64, log: &mut LogBuilder) -> Result<(
         _ if record.error.is_some() => log.count_ignored(),
         EventEffect::DeleteMany => log.count_keyless(),
         EventEffect::Read => {
-            log.add_access(ParsedAccess { sent_bytes, ..found(LoggedOperation::Get)? })?;
+            let read = ParsedAccess { sent_bytes, ..found(LoggedOperation::Get)? };
+            log.add_access(read)?;
+
+            if record.parameters.part_number.0.is_some() {
+                log.mark_read_by_part(read.bucket, read.key);
+            }
         }
         EventEffect::ReadAll => log.add_access(found(LoggedOperation::Get)?)?,
         EventEffect::Write => {

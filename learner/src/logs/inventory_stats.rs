@@ -7,7 +7,6 @@ use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::error::Error;
 use crate::logs::Names;
-use crate::logs::encryption::EncryptedBytes;
 use crate::logs::locks::LockedBytes;
 use crate::logs::reasons::SkipReasons;
 use crate::provider::Provider;
@@ -60,8 +59,6 @@ pub struct InventoryStats {
     /// Whether an inventory has a field for the end of a retention period.
     #[serde(skip)]
     pub shows_locks: bool,
-    #[serde(skip)]
-    pub encryption: EncryptedBytes,
     /// Whether a folder has inventories that were not read, because it also has newer ones.
     #[serde(skip)]
     pub has_older_manifests: bool,

@@ -66,6 +66,8 @@ pub trait Listings {
     fn add_noncurrent(&mut self, listing: Listing<'_>);
     /// Its time is when the version before it became noncurrent.
     fn add_delete_marker(&mut self, _marker: Listing<'_>) {}
+    /// Follows the row of a current object, with its `EncryptionStatus`.
+    fn add_encryption(&mut self, _listing: Listing<'_>, _status: &str) {}
     /// Fails if a row could not be stored. Readers call it after each row, so that they stop early.
     fn check_room(&mut self) -> Result<(), Error>;
 }

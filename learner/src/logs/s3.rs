@@ -121,7 +121,13 @@ pub fn take_request(
         RequestEffect::Unknown => log.count_unknown(request.operation),
         _ if !succeeded(&request) => log.count_ignored(),
         RequestEffect::Read => {
-            log.add_access(found(LoggedOperation::Get, size, sent.or(Some(0)))?)?
+            let read = found(LoggedOperation::Get, size, sent.or(Some(0)))?;
+            log.add_access(read)?;
+
+            let mut fields = query(request.uri).split(|byte| *byte == b'&');
+            if fields.any(|field| field.starts_with(b"partNumber=")) {
+                log.mark_read_by_part(read.bucket, read.key);
+            }
         }
         RequestEffect::ReadUntold => log.add_access(found(LoggedOperation::Get, size, sent)?)?,
         RequestEffect::ReadAll | RequestEffect::ReadPart => {

@@ -243,6 +243,13 @@ def hosting_cache(case):
     Plan(case, trace, "--choose", "cache", "--servers", 1, "--cache-size", cache_size).check_cost()
 
 
+def hosting_full_cache(case):
+    """The same for a cache that evicts. A least-recently-used cache of its size would serve every second read."""
+    trace = replays.read_twice()
+    cache_size = f"{40 * MIB * trace.scale}B"
+    Plan(case, trace, "--choose", "cache", "--servers", 1, "--cache-size", cache_size).check_cost()
+
+
 def hosting_own_disks(case):
     """The written steps migrate a bucket to two copies on own disks, which cost within 10 % of the estimate."""
     Plan(case, replays.generated(case.args.seed), "--choose", "own-disks", "--servers", 2).check_cost()

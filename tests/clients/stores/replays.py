@@ -69,6 +69,18 @@ def generated(seed):
     return Trace(1_000_000, sizes, existing, days)
 
 
+def read_twice():
+    """Four weeks with 6 MiB of new objects on each day. Each is read on that day, and again three days later."""
+    new = [[f"new-{day}-{number}" for number in range(6)] for day in range(28)]
+    days = []
+
+    for day, keys in enumerate(new):
+        earlier = new[day - 3] if day >= 3 else []
+        days.append([*(("PUT", key) for key in keys), *(("GET", key) for key in keys + earlier)])
+
+    return Trace(1_000_000, {key: MIB for keys in new for key in keys}, [], days)
+
+
 def sampled(path):
     """The last year of a log with times in seconds, for some of its objects. Reads become whole reads."""
 

@@ -118,10 +118,10 @@ impl Setup<'_> {
         // Folder by folder, rclone misses the same keys in the comparison as in the copy.
         let check = self.for_buckets(|bucket| rclone("check --fast-list", bucket));
 
-        let uncacheable_share = self.inputs.log.stats.inventory.encryption.uncacheable_share();
+        let log = self.inputs.log;
         let is_s3 =
             !matches!(Provider::of(self.inputs.book), Some(Provider::Azure | Provider::Google));
-        if is_s3 && uncacheable_share != Some(0.0) {
+        if is_s3 && log.cacheability.may_need_keys(&log.names) {
             self.step(
                 "If objects are encrypted with KMS, set `server_side_encryption = aws:kms` on the remote \
                  `source`. Otherwise their copies fail with BadDigest. rclone then compares them only by size. \

@@ -125,30 +125,6 @@ fn the_expirations_of_another_s3_store_are_priced() {
 }
 
 #[test]
-fn the_cache_saves_nothing_on_objects_that_bypass_it() {
-    let cache = |status: &str| {
-        let inventory = format!(
-            "Bucket,Key,Size,StorageClass,EncryptionStatus\nb,data,{TB},STANDARD,{status}\nb,idle,{},STANDARD,{status}\n",
-            100 * TB
-        );
-        let log = read_with_inventory(&read_daily(TB), &inventory);
-
-        let hosting = Simulation::with_rules(books::builtin(), log, "").compare(&outside());
-        let egress = |name| find(&hosting, name).costs.egress_nanousd as f64;
-        (
-            egress(option::CACHE) / egress(option::STAY),
-            find(&hosting, option::CACHE).uncertainties.concat(),
-        )
-    };
-
-    for (status, egress_share) in [("SSE-S3", 0.0), ("", 0.0), ("SSE-KMS", 1.0), ("SSE-C", 1.0)] {
-        let (found, uncertainties) = cache(status);
-        assert!((found - egress_share).abs() < 0.01, "{status}: {found}");
-        assert_eq!(uncertainties.contains("bypass the cache"), status.is_empty());
-    }
-}
-
-#[test]
 fn a_move_pays_for_the_later_expiration_of_its_copies() {
     let exit_fee = |rules: &str| {
         let simulation = Simulation::with_rules(books::builtin(), read(&unread(TB, 300)), rules);

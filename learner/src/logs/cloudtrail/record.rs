@@ -43,6 +43,8 @@ pub struct Parameters {
     pub key: Option<String>,
     #[serde(rename = "uploadId", deserialize_with = "text")]
     pub upload: Option<String>,
+    #[serde(rename = "partNumber")]
+    pub part_number: Count,
     #[serde(rename = "versionId", deserialize_with = "text")]
     pub version: Option<String>,
     #[serde(rename = "x-amz-copy-source", deserialize_with = "text")]

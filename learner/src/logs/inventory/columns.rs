@@ -270,8 +270,12 @@ impl<'a> Columns<'a> {
             log.add_noncurrent(listing);
         } else {
             log.stats().current_bytes += u128::from(size_bytes);
-            log.stats().encryption.add(self.text(row, Field::Encryption), size_bytes);
             log.add_current(listing);
+
+            let status = self.text(row, Field::Encryption);
+            if !status.is_empty() {
+                log.add_encryption(listing, status);
+            }
         }
         Ok(())
     }

@@ -51,6 +51,7 @@ pub fn effect(operation: &str, is_select: bool) -> RequestEffect {
         "REST.GET.OBJECT" | "WEBSITE.GET.OBJECT" | "SOAP.GetObject" | "SOAP.GetObjectExtended" => {
             RequestEffect::Read
         }
+        "REST.GET.PART" => RequestEffect::Read,
         // A form upload and an S3 Select query are both a POST to the object.
         "REST.POST.OBJECT" if is_select => RequestEffect::ReadAll,
         "REST.SELECT.OBJECT" | "REST.COPY.OBJECT_GET" => RequestEffect::ReadAll,

@@ -49,8 +49,8 @@ pub struct HostingArgs {
     /// How long a cluster's backups retain deleted data; 0 means no scheduled backups [default: 7].
     #[arg(help_heading = HOSTING, long, value_name = "DAYS", value_parser = value_parser!(u32).range(..=3650))]
     backup_days: Option<u32>,
-    /// The cache size of all servers together, such as 500GB [default: the cheapest of 1, 10 and 100
-    /// percent of the data].
+    /// The cache size of all servers together, such as 500GB [default: the cheapest of 1, 3, 10, 30
+    /// and 100 percent of the data].
     #[arg(help_heading = HOSTING, long, value_name = "SIZE")]
     cache_size: Option<ByteSize>,
     /// Rank the options by their cost over this many months, with exit fees [default: 36].
