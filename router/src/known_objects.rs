@@ -10,12 +10,13 @@ use std::collections::hash_map::Entry;
 use http::HeaderMap;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
+use quick_cache::{OptionsBuilder, UnitWeighter};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use vaultaire_proto::BucketId;
 use vaultaire_proto::row::source_bucket::SourceBucket;
 use vaultaire_storage::cache::piece::Content;
-use vaultaire_storage::cache::{JOIN_WAIT_MAX, ReadCache};
+use vaultaire_storage::cache::{JOIN_WAIT_MAX, PROTECTED_SHARE, ReadCache};
 
 use crate::field_hasher::FieldHasher;
 use crate::known_objects::confirmation::UnconfirmedRanges;
@@ -84,10 +85,17 @@ impl Drop for Turn<'_> {
 impl KnownObjects {
     pub fn new(cache: Option<&ReadCache>) -> Self {
         let objects = cache.map_or(0, ReadCache::capacity_bytes) / CACHE_BYTES_PER_OBJECT;
-        Self {
-            objects: Cache::new(objects.clamp(OBJECTS_MIN, OBJECTS_MAX) as usize),
-            misses: Mutex::default(),
-        }
+
+        // With the library's default share, a new object would be forgotten long before its bytes are evicted.
+        let options = OptionsBuilder::new()
+            .weight_capacity(objects.clamp(OBJECTS_MIN, OBJECTS_MAX))
+            .hot_allocation(PROTECTED_SHARE)
+            .build()
+            .expect("the capacity is set");
+
+        let objects =
+            Cache::with_options(options, UnitWeighter, Default::default(), Default::default());
+        Self { objects, misses: Mutex::default() }
     }
 
     pub(super) fn get(&self, name: ObjectName) -> Option<Knowledge> {
@@ -168,5 +176,25 @@ impl KnownObjects {
                 Ok(Turn { known: self, miss, _waiters: waiters })
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_table_keeps_room_for_new_objects() {
+        let known = KnownObjects::new(None);
+        let name = |number: u64| ObjectName(u128::from(number).to_le_bytes());
+
+        let count = 2 * OBJECTS_MIN;
+        for number in 0..count {
+            known.note_uncacheable(name(number));
+        }
+
+        // These are 6 % of the table. Its shards fill unevenly, so a few may be gone.
+        let kept = (count - 1_000..count).filter(|number| known.peek(name(*number)).is_some());
+        assert!(kept.count() >= 900);
     }
 }

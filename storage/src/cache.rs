@@ -26,6 +26,7 @@ use self::directory::Directory;
 use self::fill::SharedFills;
 use self::hold::{Hold, Holds};
 use self::index::Index;
+pub use self::index::PROTECTED_SHARE;
 use self::piece::{Content, Piece};
 use self::reader::{Reader, Role};
 use crate::backend::ByteStream;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::piece::{BLOCK_BYTES, Piece};
 
 /// The share of the capacity that is not for pieces on probation.
-const PROTECTED_SHARE: f64 = 0.8;
+pub const PROTECTED_SHARE: f64 = 0.8;
 
 /// Each shard has a lock and an equal share of the capacity, so a small level has only one.
 const SHARD_BYTES_MIN: u64 = 256 << 20;

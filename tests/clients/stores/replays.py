@@ -78,7 +78,8 @@ def read_twice():
         earlier = new[day - 3] if day >= 3 else []
         days.append([*(("PUT", key) for key in keys), *(("GET", key) for key in keys + earlier)])
 
-    return Trace(1_000_000, {key: MIB for keys in new for key in keys}, [], days)
+    # At this scale, the egress stays within its first price.
+    return Trace(20_000, {key: MIB for keys in new for key in keys}, [], days)
 
 
 def sampled(path):

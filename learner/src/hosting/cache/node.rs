@@ -11,8 +11,9 @@ use crate::hosting::cache::{EXPIRY_DAYS, VersionRead};
 /// A full node keeps only this part of its cache for data that was read once.
 const NEW_DATA_PART: u64 = 5;
 
-/// A node counts each file as at least this size.
-const WEIGHT_BYTES_MIN: u64 = 64 << 10;
+/// A node remembers one object for so many bytes of its cache, up to a maximum. The others are misses.
+const BYTES_PER_OBJECT: u64 = 128 << 10;
+const OBJECTS_MAX: u64 = 4 << 20;
 
 /// A node caches no smaller read.
 const READ_BYTES_MIN: u64 = 1 << 10;
@@ -33,11 +34,13 @@ struct Entry {
 }
 
 #[derive(Clone, Copy)]
-struct ByWeight;
+struct ByWeight {
+    bytes_min: u64,
+}
 
 impl Weighter<u64, Entry> for ByWeight {
     fn weight(&self, _version: &u64, entry: &Entry) -> u64 {
-        entry.bytes.max(WEIGHT_BYTES_MIN)
+        entry.bytes.max(self.bytes_min)
     }
 }
 
@@ -49,8 +52,9 @@ impl NodeCache {
             .build()
             .expect("the capacity is set");
 
+        let weights = ByWeight { bytes_min: BYTES_PER_OBJECT.max(capacity_bytes / OBJECTS_MAX) };
         let lifecycle = DefaultLifecycle::default();
-        let entries = unsync::Cache::with_options(options, ByWeight, Xxh3DefaultBuilder, lifecycle);
+        let entries = unsync::Cache::with_options(options, weights, Xxh3DefaultBuilder, lifecycle);
         Self { entries, expired_day: 0 }
     }
 
