@@ -66,6 +66,8 @@ pub struct Found {
     pub again: u64,
     /// The bytes that would have to be read from cloud backends to search for missing blobs.
     pub unread_bytes: u64,
+    /// Whether cloud backends were read. The check before a discard must then read them too.
+    pub read_clouds: bool,
     /// The first findings, for the JSON output.
     pub listed: Vec<Value>,
 }
@@ -84,7 +86,7 @@ impl Found {
         let client = target.connect().await?;
         let mut stream = client.call(request).await?;
         let mut shown = Progress::new(output);
-        let mut found = Self::default();
+        let mut found = Self { read_clouds: args.read_clouds, ..Self::default() };
         while let Some(response) = stream.message().await.map_err(refused)? {
             match response.event {
                 Some(Event::Finding(finding)) => {
@@ -153,17 +155,18 @@ impl Found {
 
     pub fn text(&self, next: Next, archives: &str) -> String {
         let Self { unknown, unexamined, missing, unreadable, unlisted, again, .. } = self;
+        let options = if self.read_clouds { " --read-clouds" } else { "" };
         let next = match next {
             Next::Nothing => "garbage collection is not waiting for reconciliation".to_owned(),
             Next::Examine => "Garbage collection is paused. Unexamined blobs and unlisted backends may hold the only copies of objects. Fix the causes listed above, and run `vaultaire cluster reconcile` again.".to_owned(),
             Next::Decide if *unknown == 0 => {
-                "Garbage collection is paused. Resume it:\n\n  vaultaire cluster reconcile --discard 0".to_owned()
+                format!("Garbage collection is paused. Resume it:\n\n  vaultaire cluster reconcile --discard 0{options}")
             }
             Next::Decide => format!(
                 "Garbage collection is paused. Recover the objects that you need with \
                  `vaultaire cluster salvage s3://BUCKET/PREFIX`, then discard the \
                  rest. That permanently deletes every object and noncurrent version that was not \
-                 salvaged:\n\n  vaultaire cluster reconcile --discard {unknown}"
+                 salvaged:\n\n  vaultaire cluster reconcile --discard {unknown}{options}"
             ),
             Next::Resume => {
                 "garbage collection is still paused by an operator: run `vaultaire cluster gc resume`"

@@ -81,4 +81,14 @@ mod tests {
         assert!(advice(2).contains("cluster salvage"));
         assert!(!advice(0).contains("salvage") && advice(0).contains("--discard 0"));
     }
+
+    #[test]
+    fn the_advised_discard_examines_blobs_as_the_check_did() {
+        let advice = |read_clouds| {
+            Found { unknown: 2, read_clouds, ..Found::default() }.text(Next::Decide, "")
+        };
+
+        assert!(advice(true).ends_with("--discard 2 --read-clouds"));
+        assert!(advice(false).ends_with("--discard 2"));
+    }
 }
