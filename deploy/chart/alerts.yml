@@ -145,7 +145,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Objects have fewer copies than their replication factor"
-          action: "Start the node that is down, or add a node or a disk to the tier."
+          action: "Start the node that is down, or add a node or a disk to the tier. A drain waits until then, or until the replication factor is lowered."
       - alert: VaultaireCopiesDamaged
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="copies_damaged", cause=""})
         for: 15m

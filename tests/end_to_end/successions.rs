@@ -470,6 +470,7 @@ async fn the_cluster_stores_backups_by_itself_and_keeps_what_they_refer_to() {
     cluster.run_cli(1, &["backend", "drain", "hot", "--wait"]);
     let needed = refusal(&cluster.try_run_cli(1, &["backend", "remove", "hot"]));
     assert!(needed.contains("holds data that backups refer to until 20"), "{needed}");
+    assert!(needed.contains("needs the backend in the configuration"), "{needed}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

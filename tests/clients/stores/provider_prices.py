@@ -5,7 +5,7 @@ import pathlib
 import time
 
 import servers
-from case import equal, eventually
+from case import client, equal, eventually
 from cluster import BUCKET
 from harness import MIB, Failure, check, payload
 from locations import Bucket
@@ -158,3 +158,18 @@ def minio_replaced_provider(case):
     here.cli("backend", "remove", "cloud")
     here.configure("", 'prefix = "elsewhere"\n')
     equal(prices(here), {"hot": "", "cloud": ""}, "the prices beside the new backend")
+
+
+def minio_drained_to_one_node(case):
+    """A drain of the provider that could never finish is refused, and finishes after the advised command."""
+    here, _ = deploy(case)
+    data = payload(MIB)
+    client(here.endpoint).put_object(Bucket=BUCKET, Key="a", Body=data)
+    here.cli("tier", "move", f"s3://{BUCKET}/a", "--to", "cloud", "--wait")
+
+    here.refuses("backend", "drain", "cloud", saying=["2 copies on different nodes", "bucket copies BUCKET 1"])
+
+    here.cli("bucket", "copies", BUCKET, 1)
+    here.cli("backend", "drain", "cloud", "--wait")
+    here.cli("backend", "remove", "cloud", "--dry-run")
+    check(client(here.endpoint).get_object(Bucket=BUCKET, Key="a")["Body"].read() == data, "the object differs")

@@ -67,9 +67,9 @@ fn summary(backend: &admin::Backend, to: admin::BackendChange, options: ChangeOp
     }
     match to {
         admin::BackendChange::Drain if backend.live_blobs == 0 => format!(
-            "backend {name} is empty: {}, then run `vaultaire backend remove {name}`. After a \
-             recovery, complete `vaultaire cluster reconcile` first. With scheduled backups, the removal \
-             is refused until `gc.drain` has passed, and while the backend has retained data of deleted objects",
+            "backend {name} is empty. Keep it configured until `vaultaire backend remove {name} \
+             --dry-run` succeeds, because backups or a recovery may still need it. Then {}, and run \
+             `vaultaire backend remove {name}`",
             removal_from_configuration(backend)
         ),
         admin::BackendChange::Drain => format!(

@@ -25,6 +25,9 @@ const FRESH: Consistency = Consistency::Linearizable;
 /// The time that the collector is given for the former copy of a moved blob. One that outlasts it counts as retained.
 const COLLECTION_MS: u64 = 60 * 60 * 1000;
 
+const STAYS_CONFIGURED: &str = "Garbage collection needs the backend in the configuration: put it back if you have \
+                                removed it";
+
 /// Sets the state of a backend. Returns once every shard knows it.
 pub async fn set_state(
     proposer: &Proposer,
@@ -126,8 +129,11 @@ async fn ensure_room_for_copies(
     let others: Vec<&BackendRow> = all.iter().filter(takes_copies).collect();
     // A shared store provides its own redundancy.
     let has_store = others.iter().any(|other| other.node.is_none());
-    if row.node.is_none() || has_store || live_data_of(catalog, FRESH, row.id).await?.0 == 0 {
+    if has_store || live_data_of(catalog, FRESH, row.id).await?.0 == 0 {
         return Ok(());
+    }
+    if row.node.is_none() {
+        return ensure_nodes_for_cloud_data(ctx, DiskCount::of(others).nodes, name).await;
     }
 
     // The widest failure domain that disappears with this disk limits the number of copies.
@@ -157,6 +163,24 @@ async fn ensure_room_for_copies(
             )));
         }
     }
+}
+
+/// A copy in a cloud is replaced only by a full set of copies on different nodes. The buckets of its blobs are not known
+/// without a scan, so this rejects the drain only if no bucket can have such a set.
+async fn ensure_nodes_for_cloud_data(
+    ctx: &DecommissionContext,
+    nodes: u32,
+    name: &str,
+) -> Result<(), Error> {
+    let buckets = buckets::all(&ctx.proposer).await?;
+    let wanted = buckets.iter().map(|bucket| bucket.copies.unwrap_or_default().count);
+    let Some(copies) = wanted.min().filter(|copies| *copies > nodes) else { return Ok(()) };
+
+    Err(Error::Unmet(format!(
+        "backend {name} cannot be drained: its objects need at least {copies} copies on different \
+         nodes, and only {nodes} node(s) can store one. Add a node, or accept fewer copies: run \
+         `vaultaire bucket copies BUCKET {nodes}` for each bucket with objects in this backend"
+    )))
 }
 
 /// Without a backend in its tier, a lifecycle rule would queue moves that never end.
@@ -249,7 +273,7 @@ async fn ensure_unneeded(
         return Err(Error::Unmet(format!(
             "backend {name} holds data that backups refer to until {} at the latest: wait, or \
              release the data of deleted objects with `vaultaire backup release`. The former copies \
-             of moved objects are deleted after `gc.drain`",
+             of moved objects are deleted after `gc.drain`. {STAYS_CONFIGURED}",
             shown(last.plus_ms(kept_ms))
         )));
     }
@@ -258,7 +282,7 @@ async fn ensure_unneeded(
     ensure_reconciled(ctx, name).await?;
     Err(Error::Unmet(format!(
         "backend {name} still holds the former copies of moved objects: try again when garbage \
-         collection has deleted them, shortly after {} (`gc.drain`)",
+         collection has deleted them, shortly after {} (`gc.drain`). {STAYS_CONFIGURED}",
         shown(last)
     )))
 }

@@ -84,7 +84,7 @@ codes! {
     ObjectsUnavailable = "objects_unavailable", Critical,
         "Bring back the unreachable nodes or backends, and do not erase their disks.";
     CopiesMissing = "copies_missing", Error,
-        "Start the node that is down, or add a node or a disk to the tier.";
+        "Start the node that is down, or add a node or a disk to the tier. A drain waits until then, or until the replication factor is lowered.";
     CopiesUnreachable = "copies_unreachable", Warning,
         "They are rebuilt after `repair.rebuild_after`. `vaultaire backend list` shows the unreachable disks.";
     CopiesInRepair = "copies_in_repair", Warning,
