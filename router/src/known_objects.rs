@@ -15,8 +15,9 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use vaultaire_proto::BucketId;
 use vaultaire_proto::row::source_bucket::SourceBucket;
+use vaultaire_storage::cache::index::PROTECTED_SHARE;
 use vaultaire_storage::cache::piece::Content;
-use vaultaire_storage::cache::{JOIN_WAIT_MAX, PROTECTED_SHARE, ReadCache};
+use vaultaire_storage::cache::{JOIN_WAIT_MAX, ReadCache};
 
 use crate::field_hasher::FieldHasher;
 use crate::known_objects::confirmation::UnconfirmedRanges;

@@ -6,7 +6,7 @@
 //! read. Nothing therefore needs invalidation: a deleted object's bytes are never read again, and expire.
 
 pub mod piece;
-mod index;
+pub mod index;
 mod fill;
 pub mod hold;
 mod reader;
@@ -26,7 +26,6 @@ use self::directory::Directory;
 use self::fill::SharedFills;
 use self::hold::{Hold, Holds};
 use self::index::Index;
-pub use self::index::PROTECTED_SHARE;
 use self::piece::{Content, Piece};
 use self::reader::{Reader, Role};
 use crate::backend::ByteStream;
