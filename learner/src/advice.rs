@@ -211,13 +211,13 @@ impl Advice {
             unlisted_bytes: found.unlisted_bytes(),
             metadata_surcharge_nanousd: besides::metadata_surcharge_month(&survey, tiers),
         });
-        let mut besides = Besides::new(&survey, &found.sent_bytes);
+        let mut besides = Besides::new(&survey, &found.downloaded_bytes);
         besides.add_noncurrent_versions(noncurrent.all, noncurrent_ledger);
         advice.besides = besides.listed()?;
         advice.bill =
             against_bill(&survey, std::iter::once(&found.today).chain(besides.ledgers()))?;
         advice.uncertainties = advice.find_uncertainties();
-        advice.actions = actions::all(&advice, options, log.requests.sent_bytes > 0);
+        advice.actions = actions::all(&advice, options, log.requests.downloads.bytes > 0);
         advice.add_compact(book, options, &buckets);
         Ok(advice)
     }

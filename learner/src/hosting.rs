@@ -17,6 +17,7 @@
 pub mod assumptions;
 pub mod providers;
 pub mod option;
+mod outside;
 mod occupancy;
 mod features;
 mod growth;
@@ -109,6 +110,7 @@ impl Hosting {
             growing: None,
             scenarios: &workload.scenarios,
             nat_gateway_month_nanousd: estimator.nat_gateway_month(),
+            inside_uploads_month_nanousd: estimator.inside_uploads_month(),
             is_log_too_short: workload.days < MOVE_DAYS_MIN,
         };
 

@@ -12,6 +12,7 @@
 //! builder, names        accesses of all files -> a log
 //! duplicates, copies    requests that are logged twice; files that are there twice
 //! requests              billed requests other than accesses: listings, parts of uploads
+//! traffic               downloads and uploads, by the kind of client address
 //! stored, sizes         inventory objects and missing sizes; ranges: range requests -> one read
 //! unlogged              inventory objects that the log never names, in a temporary file
 //! versions              the versions of each key in a versioned bucket; locks: the bytes under Object Lock
@@ -60,6 +61,7 @@ pub mod sizes;
 pub mod stored;
 pub mod tables;
 pub mod times;
+pub mod traffic;
 pub mod unlogged;
 pub mod uploads;
 pub mod version_id;

@@ -246,7 +246,7 @@ impl TierState {
         let requests = card.get.times(i128::from(read.requests));
         meter.charge_once(ChargeKind::Requests, self.tier, read.at_s, requests);
         meter.charge_once(ChargeKind::Retrieval, self.tier, read.at_s, card.retrieval(read.bytes));
-        let sent = prices.egress_byte.times(i128::from(read.bytes));
+        let sent = prices.egress_byte.times(i128::from(read.downloaded_bytes()));
         meter.charge_once(ChargeKind::Egress, self.tier, read.at_s, sent);
         self.idle_since_s = read.at_s;
     }

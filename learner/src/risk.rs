@@ -84,7 +84,7 @@ mod tests {
 
     /// The cost of an object with these moves and one read, until the midnight after the read.
     fn cost(prices: Prices<'_>, size_bytes: u64, steps: &[TierStep], read_s: u64) -> ExactAmount {
-        let reads = vec![Read { at_s: read_s, bytes: size_bytes, requests: 1 }];
+        let reads = vec![Read::download(read_s, size_bytes, 1)];
         let life = Life::lasting(size_bytes, (START_S, read_s.next_multiple_of(DAY_S)), reads);
         let mut total = Total { ticks: prices.ticks, amount: ExactAmount::ZERO };
         charge(prices, &life, steps, &mut total);

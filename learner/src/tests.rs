@@ -121,7 +121,7 @@ fn a_version_lives_from_its_put_to_what_ends_it() {
     let lines = "100,b,k,PUT,5,\n200,b,k,GET,5,3\n300,b,k,PUT,6,\n300,b,k,GET,6,\n400,b,k,DELETE,,\n450,b,k,DELETE,,\n500,b,k,PUT,7,\n";
     let found = lives(&read(lines), None);
     let life = |size_bytes, from_s, until_s, reads: &[(u64, u64)]| {
-        let read = |(at_s, bytes): &(u64, u64)| Read { at_s: *at_s, bytes: *bytes, requests: 1 };
+        let read = |(at_s, bytes): &(u64, u64)| Read::download(*at_s, *bytes, 1);
         Life::lasting(size_bytes, (from_s, until_s), reads.iter().map(read).collect())
     };
     let expected = [
@@ -158,7 +158,7 @@ fn before_charging_begins_only_habits_are_learnt() {
     let found = lives(&log, Some(500));
     assert_eq!(found.len(), 1);
     assert_eq!((found[0].from_s, found[0].idle_since_s, found[0].is_new), (500, 200, false));
-    assert_eq!(found[0].reads, [Read { at_s: 1000, bytes: 5, requests: 1 }]);
+    assert_eq!(found[0].reads, [Read::download(1000, 5, 1)]);
     for outside in [99, 1001] {
         let error = Window::of(&log, Some(outside)).unwrap_err().to_string();
         assert!(error.contains("outside of the log"), "{error}");
@@ -175,7 +175,7 @@ fn a_bill_by_hand() {
     let cards = book.cards(size_bytes);
     let prices =
         Prices { book: &book, ticks: &ticks, cards: &cards, egress_byte: ExactAmount::ZERO };
-    let reads = vec![Read { at_s: february + DAY_S, bytes: 1 << 30, requests: 1 }];
+    let reads = vec![Read::download(february + DAY_S, 1 << 30, 1)];
     let life = Life::lasting(size_bytes, (february, february + 14 * DAY_S), reads);
     let step = TierStep { at_s: february, tier: book.tier("STANDARD_IA").unwrap() };
     let mut ledger = Ledger::new(&book, &ticks, window);

@@ -73,7 +73,10 @@ impl Action {
         month_nanousd: i128,
         details: String,
     ) -> Self {
-        let is_at_most = matches!(what, ActionKind::Lists | ActionKind::Egress | ActionKind::Packs);
+        let is_at_most = matches!(
+            what,
+            ActionKind::Lists | ActionKind::Egress | ActionKind::Compression | ActionKind::Packs
+        );
         let needs_vaultaire =
             matches!(what, ActionKind::Vaultaire | ActionKind::Compression | ActionKind::Packs);
         Self {

@@ -86,7 +86,7 @@ pub fn metadata_surcharge_month(survey: &Survey<'_>, tiers: impl Iterator<Item =
 }
 
 impl<'a> Besides<'a> {
-    /// `sent_bytes` has the bytes that reads sent on each day.
+    /// `sent_bytes` has the bytes that clients downloaded on each day.
     pub fn new(survey: &'a Survey<'a>, sent_bytes: &BTreeMap<u64, u128>) -> Self {
         let mut besides = Self { survey, kinds: BTreeMap::new() };
         besides.add_requests();
@@ -170,8 +170,7 @@ impl<'a> Besides<'a> {
             return;
         }
 
-        let outside =
-            1.0 - log.requests.sent_inside_bytes as f64 / log.requests.sent_bytes.max(1) as f64;
+        let outside = log.requests.downloads.public_share();
         let (mut sent, mut counted) = (0, 0);
         let mut bytes_by_month: BTreeMap<(u32, u8), u64> = BTreeMap::new();
 

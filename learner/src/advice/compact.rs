@@ -37,7 +37,10 @@ pub fn compression(book: &Book, buckets: &[Bucket]) -> Option<Action> {
         }
     }
     let details = format!(
-        "These objects are assumed to be text because of their names, and to compress to {:.0} %, as tables do; logs shrink more. Objects are compressed as they are written or copied to a cluster.",
+        "These objects are assumed to be text because of their names, and to compress to {:.0} %, as tables do; logs shrink more. \
+         The command compresses only later writes and moves, and `vaultaire migrate` compresses nothing. For \
+         existing objects, follow \"Migrate a bucket in stages\" in the manual, and run the command before \
+         `vaultaire tier move`. The amount excludes the costs of that migration and of the servers.",
         TEXT_SHARE * 100.0
     );
     saving.action(

@@ -65,6 +65,8 @@ pub struct Found<'a> {
     pub folders: Vec<FolderCosts>,
     /// The bytes that reads sent, by day since 1970.
     pub sent_bytes: BTreeMap<u64, u128>,
+    /// Those of them that reached a client.
+    pub downloaded_bytes: BTreeMap<u64, u128>,
     /// The bytes of [`Log::unlisted`] that no rule expires.
     unlisted_bytes: u128,
 }
@@ -171,6 +173,7 @@ impl<'a> Survey<'a> {
                 today: self.ledger(),
                 folders: vec![FolderCosts::default(); count],
                 sent_bytes: BTreeMap::new(),
+                downloaded_bytes: BTreeMap::new(),
                 unlisted_bytes: 0,
             };
             (vec![FolderUsage::default(); count], found)
@@ -189,6 +192,9 @@ impl<'a> Survey<'a> {
                 .sent_bytes
                 .into_iter()
                 .for_each(|(day, bytes)| *found.sent_bytes.entry(day).or_default() += bytes);
+            for (day, bytes) in theirs.downloaded_bytes {
+                *found.downloaded_bytes.entry(day).or_default() += bytes;
+            }
         }
         for object in self.log.vanished.iter().copied() {
             let names = &self.log.names;
@@ -233,7 +239,9 @@ impl<'a> Survey<'a> {
             ..FolderCosts::default()
         });
         for read in &life.reads {
-            *found.sent_bytes.entry(read.at_s / DAY_S).or_default() += u128::from(read.bytes);
+            let day = read.at_s / DAY_S;
+            *found.sent_bytes.entry(day).or_default() += u128::from(read.bytes);
+            *found.downloaded_bytes.entry(day).or_default() += u128::from(read.downloaded_bytes());
         }
 
         let expires_days = || {

@@ -27,6 +27,7 @@ pub enum EventKind {
     Read {
         bytes: u64,
         requests: u32,
+        is_server_side: bool,
     },
     /// A decision point: a midnight at which a policy may move the object.
     Point {
@@ -134,8 +135,8 @@ impl EventLog {
                 let (idle_since_s, forecast) = (point.idle_since_s, next_forecast());
                 write(point.at_s, EventKind::Point { idle_since_s, forecast })?;
             }
-            if let Some(Read { at_s, bytes, requests }) = read.copied() {
-                write(at_s, EventKind::Read { bytes, requests })?;
+            if let Some(Read { at_s, bytes, requests, is_server_side }) = read.copied() {
+                write(at_s, EventKind::Read { bytes, requests, is_server_side })?;
             }
         }
         write(life.until_s, EventKind::End)
@@ -191,6 +192,7 @@ const HAS_FORECAST: u8 = 4;
 const IS_NEW: u8 = 8;
 const IS_INDEX: u8 = 16;
 const HAS_ENDED: u8 = 32;
+const IS_SERVER_SIDE: u8 = 64;
 
 impl Record for Event {
     /// The plan of a midnight comes before all else in that second. Simultaneous events are ordered by
@@ -213,9 +215,11 @@ impl Record for Event {
                 let numbers = times.into_iter().chain([life.size_bytes, present]).collect();
                 (tag, numbers, &None)
             }
-            EventKind::Read { bytes, requests } => {
-                (READ, vec![*bytes, u64::from(*requests)], &None)
-            }
+            EventKind::Read { bytes, requests, is_server_side } => (
+                READ | flag(*is_server_side, IS_SERVER_SIDE),
+                vec![*bytes, u64::from(*requests)],
+                &None,
+            ),
             EventKind::Point { idle_since_s, forecast } => (POINT, vec![*idle_since_s], forecast),
             EventKind::End => (END, Vec::new(), &None),
         };
@@ -254,7 +258,11 @@ impl Record for Event {
             }
             READ => {
                 let (bytes, requests) = (number()?, number()?);
-                EventKind::Read { bytes, requests: u32::try_from(requests).unwrap_or(u32::MAX) }
+                EventKind::Read {
+                    bytes,
+                    requests: u32::try_from(requests).unwrap_or(u32::MAX),
+                    is_server_side: tag & IS_SERVER_SIDE != 0,
+                }
             }
             POINT => EventKind::Point { idle_since_s: number()?, forecast: None },
             _ => EventKind::End,

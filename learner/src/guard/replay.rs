@@ -93,8 +93,8 @@ impl<'a> BucketReplay<'a> {
         self.planned.remove(&object);
         match kind {
             EventKind::Begin(start) => self.begin(object, *start),
-            EventKind::Read { bytes, requests } => {
-                self.charge(object, Happening::Read(Read { at_s, bytes, requests }))
+            EventKind::Read { bytes, requests, is_server_side } => {
+                self.charge(object, Happening::Read(Read { at_s, bytes, requests, is_server_side }))
             }
             EventKind::Point { idle_since_s, forecast } => {
                 self.charge(object, Happening::Rest(at_s));

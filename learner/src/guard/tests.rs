@@ -338,7 +338,7 @@ fn what_nobody_reads_is_in_an_archive_in_the_end() {
 fn what_is_recorded_comes_back_window_by_window() {
     let day = |day: u64| START_S + day * DAY_S;
     let window = Window { from_s: day(0), until_s: day(100) };
-    let reads = (10..95).map(|at| Read { at_s: day(at), bytes: at, requests: 3 }).collect();
+    let reads = (10..95).map(|at| Read::download(day(at), at, 3)).collect();
     let life = Life { object: 7, ..Life::lasting(1 << 40, (day(3) + 5, day(95)), reads) };
     let object = Object::new(
         ObjectName { number: 7, bucket: 0, key: "index/x.parquet" },

@@ -86,7 +86,7 @@ fn reads_by_time(inputs: Inputs<'_>, window: Window) -> Result<Reads, Error> {
         for (life, course) in lives.iter().zip(courses) {
             version += 1;
 
-            for read in &life.reads {
+            for read in life.reads.iter().filter(|read| !read.is_server_side) {
                 let is_archived = book.tiers[course.tier_at(read.at_s)].restore.is_some();
 
                 if is_cacheable && !is_archived {

@@ -6,7 +6,7 @@ use vaultaire_proto::prices::{Book, Tier};
 
 use crate::bill::stored::Replayed;
 use crate::hosting::occupancy::Occupancy;
-use crate::hosting::quantities::{Quantities, byte_seconds};
+use crate::hosting::quantities::{Quantities, StoreAccess, byte_seconds};
 use crate::hosting::{Inputs, providers};
 use crate::lifecycle::due_s;
 use crate::objects::history::Window;
@@ -143,7 +143,12 @@ impl Split {
         let billed_until_s = life.until_s + destination.early_deletion_s(version, arrival_s);
 
         self.cloud.byte_seconds += byte_seconds(billed_bytes, arrival_s, billed_until_s);
-        self.cloud.add_requests(life, arrival_s, window);
+
+        let access = match destination.after_days {
+            Some(_) => StoreAccess::ThroughCluster,
+            None => StoreAccess::Direct,
+        };
+        self.cloud.add_requests(life, arrival_s, window, access);
     }
 
     pub fn merge(&mut self, other: &Self) {

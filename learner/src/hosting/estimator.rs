@@ -17,6 +17,7 @@ use crate::hosting::charges::{
 use crate::hosting::destination::Destination;
 use crate::hosting::features::age_transitions;
 use crate::hosting::option::{self, Costs, Feature, HostingOption, Kind};
+use crate::hosting::outside::OutsideShares;
 use crate::hosting::quantities::Quantities;
 use crate::hosting::workload::{Workload, cheapest_price};
 use crate::hosting::{Inputs, providers};
@@ -40,6 +41,7 @@ pub struct Estimator<'a> {
     workload: &'a Workload<'a>,
     /// What the current provider charges for reading and deleting all objects, and for keeping the locked ones, without egress.
     removal_fees: f64,
+    outside: OutsideShares,
 }
 
 impl<'a> Estimator<'a> {
@@ -50,7 +52,7 @@ impl<'a> Estimator<'a> {
 
         let fees = inputs.book.rounded(workload.remaining.fees).ok_or(Error::TooLarge)?;
         let removal_fees = fees.0 as f64 + locked_storage(inputs);
-        Ok(Self { inputs, workload, removal_fees })
+        Ok(Self { inputs, workload, removal_fees, outside: OutsideShares::of(inputs) })
     }
 
     /// The options at the current provider that need no cluster. The first option is to change nothing. Only a log of
@@ -169,16 +171,26 @@ impl<'a> Estimator<'a> {
 
     /// The fee of a NAT gateway for what clients inside the provider's network read and write.
     pub fn nat_gateway_month(&self) -> i128 {
-        let Inputs { book, assumptions, .. } = self.inputs;
+        let book = self.inputs.book;
 
         // Other providers run no clients.
         if Provider::of(book).is_none() {
             return 0;
         }
 
-        let bytes = self.workload.all.read_bytes() + self.workload.all.written_bytes as f64;
-        let inside_bytes = bytes * (1.0 - assumptions.outside_share());
+        let inside_bytes = self.inside_download_bytes() + self.inside_upload_bytes();
         amount(self.monthly(for_bytes(book, providers::NAT_GATEWAY_GB, inside_bytes)))
+    }
+
+    /// What a move would add if the uploads that are assumed to come from outside came from inside.
+    pub fn inside_uploads_month(&self) -> i128 {
+        let book = self.inputs.book;
+        if Provider::of(book).is_none() {
+            return 0;
+        }
+
+        let all_egress = month_egress(book, self.monthly(self.workload.all.written_bytes as f64));
+        amount(all_egress - self.writers_egress())
     }
 
     /// A month at the current provider once existing objects have reached their storage classes.
@@ -237,7 +249,7 @@ impl<'a> Estimator<'a> {
             .collect();
 
         // Without clients outside, no size saves anything.
-        if assumptions.outside_percent > 0 {
+        if self.outside.downloads > 0.0 {
             cache::replay(self.inputs, self.workload.window, &mut caches)?;
         }
 
@@ -255,7 +267,7 @@ impl<'a> Estimator<'a> {
             let kind = Kind::Cache { node_bytes: cache.node_bytes, feature };
 
             // Only clients outside use the cache. They may cause every miss of the whole log.
-            let outside_bytes = self.workload.all.read_bytes() * assumptions.outside_share();
+            let outside_bytes = self.workload.all.read_bytes() * self.outside.downloads;
             let fetched_bytes = self.monthly(outside_bytes.min(cache.missed_bytes as f64));
             let from_provider = month_egress(book, fetched_bytes).min(self.outside_egress());
             let egress = from_provider + self.inside_egress() + self.bandwidth(outside_bytes);
@@ -347,7 +359,7 @@ impl<'a> Estimator<'a> {
         let billed_bytes = stored_bytes.max(providers::account_bytes_min(book) as f64);
         let requests = cloud.puts as f64 * class.requests.put.0 as f64
             + cloud.gets as f64 * class.requests.get.0 as f64
-            + for_bytes(book, class.retrieval, cloud.read_bytes());
+            + for_bytes(book, class.retrieval, cloud.read_bytes() + cloud.server_side_bytes as f64);
         let writing = self.moved_objects() * class.requests.put.0 as f64;
 
         Costs {
@@ -382,21 +394,26 @@ impl<'a> Estimator<'a> {
     }
 
     fn outside_egress(&self) -> f64 {
-        let Inputs { book, assumptions, .. } = self.inputs;
-        self.internet_egress(book, &self.workload.all, assumptions.outside_share())
+        self.internet_egress(self.inputs.book, &self.workload.all, self.outside.downloads)
     }
 
     fn inside_egress(&self) -> f64 {
         let Inputs { book, assumptions, .. } = self.inputs;
-        let bytes = self.workload.all.read_bytes() * (1.0 - assumptions.outside_share());
+        let bytes = self.inside_download_bytes();
         self.monthly(for_bytes(book, NanoUsd(assumptions.inside_egress_gb_nanousd), bytes))
     }
 
     /// After a move, clients inside the current provider's network pay egress for what they write.
     fn writers_egress(&self) -> f64 {
-        let Inputs { book, assumptions, .. } = self.inputs;
-        let bytes = self.workload.all.written_bytes as f64 * (1.0 - assumptions.outside_share());
-        month_egress(book, self.monthly(bytes))
+        month_egress(self.inputs.book, self.monthly(self.inside_upload_bytes()))
+    }
+
+    fn inside_download_bytes(&self) -> f64 {
+        self.workload.all.read_bytes() * (1.0 - self.outside.downloads)
+    }
+
+    fn inside_upload_bytes(&self) -> f64 {
+        self.workload.all.written_bytes as f64 * (1.0 - self.outside.uploads)
     }
 
     fn internet_egress(&self, book: &Book, quantities: &Quantities, share: f64) -> f64 {
@@ -407,9 +424,8 @@ impl<'a> Estimator<'a> {
 
     /// What the current provider charges once for all data to leave.
     fn leaving_fees(&self) -> f64 {
-        let Inputs { book, assumptions, .. } = self.inputs;
-        let read_bytes = self.workload.all.read_bytes() * assumptions.outside_share();
-        self.removal_fees + self.sending_all(book, read_bytes)
+        let read_bytes = self.workload.all.read_bytes() * self.outside.downloads;
+        self.removal_fees + self.sending_all(self.inputs.book, read_bytes)
     }
 
     /// The egress cost of reading all data within one month. The part of a monthly free allowance that the period's

@@ -134,7 +134,7 @@ impl<'a> NextYear<'a> {
 
         if last_read_s >= logged.created_s + IN_USE_S && last_read_s + IN_USE_S >= from_s {
             let times_s = (from_s..life.until_s).step_by(IN_USE_S as usize);
-            life.reads = times_s.map(|at_s| Read { at_s, bytes: 0, requests: 0 }).collect();
+            life.reads = times_s.map(|at_s| Read::download(at_s, 0, 0)).collect();
         }
         life
     }

@@ -2,6 +2,7 @@
 
 use crate::hosting::Inputs;
 use crate::hosting::option::{self, HostingOption};
+use crate::hosting::outside::OutsideShares;
 use crate::hosting::workload::Workload;
 use crate::logs::versions::buckets::BucketVersions;
 use crate::text::{days, share, size};
@@ -24,23 +25,40 @@ pub fn about_log(workload: &Workload<'_>, days_needed: Option<u64>) -> Vec<Strin
     notes.into_iter().flatten().collect()
 }
 
+/// Where the clients are assumed to be. None: as the owner has said.
+fn about_clients(inputs: Inputs<'_>) -> Option<String> {
+    let requests = &inputs.log.requests;
+    let assumed = inputs.assumptions.outside_share();
+
+    if assumed == 0.0 {
+        let mut note = "All clients are assumed to be inside the provider's network.".to_owned();
+        for (traffic, verb) in [(requests.downloads, "downloaded"), (requests.uploads, "uploaded")]
+        {
+            if traffic.public_bytes > 0 {
+                let public = share(traffic.public_bytes.cast_signed(), traffic.bytes.cast_signed());
+                note += &format!(" Clients with public addresses {verb} {public} of the bytes.");
+            }
+        }
+        return Some(
+            note + " If some are outside, set --outside-percent: egress often decides the result.",
+        );
+    }
+
+    let outside = OutsideShares::of(inputs);
+    (outside.downloads.min(outside.uploads) < assumed).then(|| {
+        format!(
+            "Private addresses and the provider's own services, such as CloudFront, are inside its \
+             network, so only {:.0} % of the downloads and \
+             {:.0} % of the uploads are taken to be outside.",
+            outside.downloads * 100.0,
+            outside.uploads * 100.0
+        )
+    })
+}
+
 pub fn about_options(inputs: Inputs<'_>, options: &[HostingOption]) -> Vec<String> {
     let Inputs { log, advice, assumptions, .. } = inputs;
-    let mut notes = Vec::new();
-
-    if assumptions.outside_percent == 0 {
-        let sent_bytes = log.requests.sent_bytes.cast_signed();
-        let public_bytes = sent_bytes - log.requests.sent_inside_bytes.cast_signed();
-        let evidence = if public_bytes > 0 {
-            format!(" {} of the bytes went to public addresses.", share(public_bytes, sent_bytes))
-        } else {
-            String::new()
-        };
-        notes.push(format!(
-            "All clients are assumed to be inside the provider's network.{evidence} If some are \
-             outside, set --outside-percent: egress often decides the result."
-        ));
-    }
+    let mut notes = Vec::from_iter(about_clients(inputs));
 
     if log.stats.inventory.rows == 0 {
         notes.push(

@@ -52,7 +52,16 @@ pub struct Quantities {
     pub parts: u128,
     pub written_bytes: u128,
     pub gets: u128,
+    /// What server-side copies and queries read, in addition to the bytes below.
+    pub server_side_bytes: u128,
     read_bytes_by_period: Vec<u128>,
+}
+
+/// How clients reach a store. A cluster in front of it has to download the source of a copy or a query.
+#[derive(Clone, Copy)]
+pub enum StoreAccess {
+    Direct,
+    ThroughCluster,
 }
 
 /// The egress that is charged in about a month, or in the last days of the log.
@@ -108,7 +117,7 @@ impl Quantities {
     }
 
     /// Adds the write of a new version, and its reads from a time on.
-    pub fn add_requests(&mut self, life: &Life, from_s: u64, window: Window) {
+    pub fn add_requests(&mut self, life: &Life, from_s: u64, window: Window, access: StoreAccess) {
         if life.is_new {
             self.puts += 1;
             self.parts += parts(life.size_bytes);
@@ -119,7 +128,13 @@ impl Quantities {
             // The very end of the window counts as its last day.
             let day = (read.at_s.saturating_sub(window.from_s) / DAY_S).min(window.days() - 1);
             self.gets += u128::from(read.requests);
-            *self.period_mut((day / PERIOD_DAYS) as usize) += u128::from(read.bytes);
+
+            let sent_bytes = match access {
+                StoreAccess::Direct => read.downloaded_bytes(),
+                StoreAccess::ThroughCluster => read.bytes,
+            };
+            self.server_side_bytes += u128::from(read.bytes - sent_bytes);
+            *self.period_mut((day / PERIOD_DAYS) as usize) += u128::from(sent_bytes);
         }
     }
 
@@ -129,6 +144,7 @@ impl Quantities {
         self.parts += other.parts;
         self.written_bytes += other.written_bytes;
         self.gets += other.gets;
+        self.server_side_bytes += other.server_side_bytes;
 
         for (period, bytes) in other.read_bytes_by_period.iter().enumerate() {
             *self.period_mut(period) += bytes;

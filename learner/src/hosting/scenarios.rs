@@ -111,7 +111,8 @@ impl Trends {
         }
 
         for read in &life.reads {
-            *self.read_bytes_by_day.entry(read.at_s / DAY_S).or_default() += u128::from(read.bytes);
+            *self.read_bytes_by_day.entry(read.at_s / DAY_S).or_default() +=
+                u128::from(read.downloaded_bytes());
         }
     }
 

@@ -27,6 +27,8 @@ pub struct Judge<'a> {
     pub growing: Option<GrowingStay>,
     pub scenarios: &'a [Scenario],
     pub nat_gateway_month_nanousd: i128,
+    /// What a move would add if all uploads came from inside the provider's network.
+    pub inside_uploads_month_nanousd: i128,
     /// Whether the log is too short to justify a move or a cluster.
     pub is_log_too_short: bool,
 }
@@ -266,6 +268,17 @@ impl Judge<'_> {
         })
     }
 
+    /// A public address does not show that a writer is outside.
+    fn about_uploads(&self) -> Option<String> {
+        (self.inside_uploads_month_nanousd >= self.saving_min_nanousd()).then(|| {
+            format!(
+                "This assumes that uploads come from outside the provider's network. If all writers run \
+                 inside, even with public addresses, their egress adds {} a month.",
+                dollars(self.inside_uploads_month_nanousd)
+            )
+        })
+    }
+
     /// What the recommended option gives up for its price.
     fn about_risks(&self, recommended: &HostingOption) -> Vec<String> {
         let mut sentences = Vec::new();
@@ -286,6 +299,7 @@ impl Judge<'_> {
         }
 
         if recommended.leaves_provider() {
+            sentences.extend(self.about_uploads());
             sentences.extend(self.about_nat_gateway());
         }
         sentences

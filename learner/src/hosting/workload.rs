@@ -17,7 +17,9 @@ use crate::hosting::growth::{self, Growth, Horizon};
 use crate::hosting::next_year::{NextYear, YearSums};
 use crate::hosting::occupancy::Occupancy;
 use crate::hosting::option::Feature;
-use crate::hosting::quantities::{HOUR_S, Quantities, Remaining, Spans, byte_seconds, parts};
+use crate::hosting::quantities::{
+    HOUR_S, Quantities, Remaining, Spans, StoreAccess, byte_seconds, parts,
+};
 use crate::hosting::scenarios::{Scenario, StorageCosts, Trends};
 use crate::hosting::{Inputs, features};
 use crate::lifecycle::{Lifecycle, due_s};
@@ -265,7 +267,7 @@ impl<'a> Scan<'a> {
         let window = self.survey.window;
         let life = &moved.life;
 
-        sums.all.add_requests(life, life.from_s, window);
+        sums.all.add_requests(life, life.from_s, window, StoreAccess::Direct);
         sums.all.byte_seconds += byte_seconds(life.size_bytes, life.from_s, life.until_s);
         sums.growth.add(moved, window);
         sums.trends.add(moved);

@@ -133,8 +133,7 @@ mod tests {
         let prices =
             Prices { book: &book, ticks: &ticks, cards: &cards, egress_byte: ExactAmount::ZERO };
         let archive = book.tier("DEEP_ARCHIVE").unwrap();
-        let reads =
-            [2, 5, 6, 7].map(|day| Read { at_s: day * DAY_S + DAY_S / 2, bytes: 1, requests: 1 });
+        let reads = [2, 5, 6, 7].map(|day| Read::download(day * DAY_S + DAY_S / 2, 1, 1));
         let renewed_until = |moved: u64, reads: &[Read], renewals: &[Renewal]| {
             let life = Life::lasting(1 << 30, (0, 20 * DAY_S), reads.to_vec());
             let placed = [TierStep { at_s: moved * DAY_S, tier: archive }];

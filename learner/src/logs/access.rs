@@ -41,6 +41,10 @@ impl ByteCount {
     }
 }
 
+/// The flags of a read: it has a part of unknown length, or the provider uses the bytes itself.
+pub(super) const IS_PART: u8 = 128;
+pub(super) const IS_SERVER_SIDE: u8 = 64;
+
 /// A request, or several range requests that count as one read. Small, as there may be millions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Access {
@@ -51,7 +55,7 @@ pub struct Access {
     pub line: u32,
     pub(super) requests: u16,
     pub operation: LoggedOperation,
-    pub(super) is_part: bool,
+    pub(super) flags: u8,
     pub(super) size: ByteCount,
     pub(super) sent: ByteCount,
 }
@@ -65,7 +69,7 @@ impl Access {
             line,
             requests: 1,
             operation,
-            is_part: false,
+            flags: 0,
             size: ByteCount::new(None),
             sent: ByteCount::new(None),
         }
@@ -94,6 +98,15 @@ impl Access {
     /// None: the whole object was sent.
     pub fn sent_bytes(&self) -> Option<u64> {
         self.sent.get()
+    }
+
+    pub(super) fn is_part(&self) -> bool {
+        self.flags & IS_PART != 0
+    }
+
+    /// Whether it reads the source of a copy or a query, so that the bytes do not reach the client.
+    pub fn is_server_side(&self) -> bool {
+        self.flags & IS_SERVER_SIDE != 0
     }
 
     pub fn requests(&self) -> u32 {

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::error::Error;
-use crate::logs::access::{Access, ByteCount, LoggedOperation};
+use crate::logs::access::{Access, ByteCount, IS_PART, IS_SERVER_SIDE, LoggedOperation};
 use crate::spill::file::{EncryptedFile, Reader, Writer};
 use crate::spill::{Record, read_array};
 
@@ -209,8 +209,8 @@ impl AccessesBuilder {
     }
 }
 
-/// A flag in the byte of the operation: the access reads a part of the object.
-const IS_PART: u8 = 128;
+/// The flags of an access share the byte of its operation.
+const FLAGS: u8 = IS_PART | IS_SERVER_SIDE;
 
 impl Record for Access {
     type Key = (u32, u32, u32);
@@ -220,7 +220,7 @@ impl Record for Access {
     }
 
     fn write(&self, out: &mut Vec<u8>) {
-        let Self { at_s, object, line, requests, operation, is_part, size, sent } = self;
+        let Self { at_s, object, line, requests, operation, flags, size, sent } = self;
         let operation = match operation {
             LoggedOperation::Put => 0,
             LoggedOperation::Get => 1,
@@ -230,7 +230,7 @@ impl Record for Access {
         [at_s, object, line].into_iter().for_each(|number| out.extend(number.to_le_bytes()));
         out.extend(requests.to_le_bytes());
         // One unused byte pads the record.
-        out.extend([operation | if *is_part { IS_PART } else { 0 }, 0]);
+        out.extend([operation | flags, 0]);
         [size, sent].into_iter().for_each(|bytes| out.extend(bytes.0.to_le_bytes()));
     }
 
@@ -241,14 +241,14 @@ impl Record for Access {
         let [operation, _] = read_array(from)?;
         let mut bytes = || read_array(from).map(|bytes| ByteCount(u64::from_le_bytes(bytes)));
         let (size, sent) = (bytes()?, bytes()?);
-        let is_part = operation & IS_PART != 0;
-        let operation = match operation & !IS_PART {
+        let flags = operation & FLAGS;
+        let operation = match operation & !FLAGS {
             0 => LoggedOperation::Put,
             1 => LoggedOperation::Get,
             2 => LoggedOperation::Delete,
             3 => LoggedOperation::Listed,
             _ => return Err(io::ErrorKind::InvalidData.into()),
         };
-        Ok(Self { at_s, object, line, requests, operation, is_part, size, sent })
+        Ok(Self { at_s, object, line, requests, operation, flags, size, sent })
     }
 }

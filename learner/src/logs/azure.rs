@@ -77,6 +77,20 @@ impl ResourceRecord {
         Some((parts.next().unwrap_or_default(), parts.next().unwrap_or_default()))
     }
 
+    fn count_traffic(&self, name: &str, log: &mut LogBuilder) {
+        let client = self.client.as_deref().and_then(|client| client.parse::<SocketAddr>().ok());
+        let Some(client) = client.filter(|_| self.is_done()) else { return };
+        let Properties { sent, received, .. } = self.properties;
+
+        match name {
+            "GetBlob" | "ReadFile" => log.count_sent(sent.0.unwrap_or(0), Some(client.ip())),
+            "PutBlob" | "PutBlock" => {
+                log.count_received(received.0.unwrap_or(0), Some(client.ip()))
+            }
+            _ => {}
+        }
+    }
+
     fn add_request(&self, name: &str, log: &mut LogBuilder) {
         let request = ParsedRequest::named(name, self.time.as_deref(), self.request.as_deref());
         let Some(request) = request else { return };
@@ -92,6 +106,8 @@ impl LogRecord for ResourceRecord {
 
     fn add_to(&self, log: &mut LogBuilder, line: u64) -> Result<(), &'static str> {
         let name = self.operation.as_deref().ok_or("it has no operationName")?;
+        self.count_traffic(name, log);
+
         let (operation, size_bytes, sent_bytes) = match name {
             "GetBlob" | "ReadFile" => (LoggedOperation::Get, None, self.properties.sent.0),
             "CopyBlobSource" => (LoggedOperation::Get, None, None),
@@ -116,10 +132,6 @@ impl LogRecord for ResourceRecord {
             self.add_request(name, log);
         }
 
-        let client = self.client.as_deref().and_then(|client| client.parse::<SocketAddr>().ok());
-        if let Some((bytes, client)) = sent_bytes.zip(client) {
-            log.count_sent(bytes, Some(client.ip()));
-        }
         let (bucket, key) = self.container_and_blob().ok_or("it has no objectKey")?;
 
         // The source of a copy may be in another account.
@@ -137,6 +149,7 @@ impl LogRecord for ResourceRecord {
             size_bytes,
             sent_bytes,
             is_part: false,
+            is_server_side: name == "CopyBlobSource",
             request: self.request.as_deref().map(RequestId::of).unwrap_or_default(),
             line,
         };

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::error::Error;
-use crate::logs::access::{Access, LoggedOperation};
+use crate::logs::access::{Access, IS_PART, IS_SERVER_SIDE, LoggedOperation};
 use crate::logs::accesses::AccessesBuilder;
 use crate::logs::cacheability::Cacheability;
 use crate::logs::classes::StorageClasses;
@@ -44,6 +44,8 @@ pub struct ParsedAccess<'a> {
     pub sent_bytes: Option<u64>,
     /// A part of unknown length was read.
     pub is_part: bool,
+    /// As in [`Access::is_server_side`].
+    pub is_server_side: bool,
     pub request: RequestId,
     /// The line number in its file.
     pub line: u64,
@@ -129,7 +131,9 @@ impl LogBuilder {
 
         let access = Access::new(found.at_s, object, found.operation, line);
         let access = access.with_bytes(found.size_bytes, found.sent_bytes);
-        let access = Access { is_part: found.is_part, ..access };
+        let part = if found.is_part { IS_PART } else { 0 };
+        let server_side = if found.is_server_side { IS_SERVER_SIDE } else { 0 };
+        let access = Access { flags: part | server_side, ..access };
         self.storage_error =
             self.accesses.push(IdentifiedAccess { access, request: found.request }).err();
 
@@ -232,14 +236,14 @@ impl LogBuilder {
         self.request_times_s = Some(spanning(self.request_times_s, (request.at_s, request.at_s)));
     }
 
-    /// Counts what a read sent to an address, or within the provider if there is none.
-    pub fn count_sent(&mut self, bytes: u64, to: Option<IpAddr>) {
-        let is_inside = to.is_none_or(|address| match address {
-            IpAddr::V4(address) => address.is_private() || address.is_loopback(),
-            IpAddr::V6(address) => address.is_unique_local() || address.is_loopback(),
-        });
-        self.request_sums.sent_bytes += u128::from(bytes);
-        self.request_sums.sent_inside_bytes += u128::from(if is_inside { bytes } else { 0 });
+    /// `client` is None for another service of the provider.
+    pub fn count_sent(&mut self, bytes: u64, client: Option<IpAddr>) {
+        self.request_sums.downloads.add(bytes, client);
+    }
+
+    /// The same for the body of an upload or of a part.
+    pub fn count_received(&mut self, bytes: u64, client: Option<IpAddr>) {
+        self.request_sums.uploads.add(bytes, client);
     }
 
     /// The bucket of the log, if it has only one.

@@ -99,6 +99,7 @@ fn take_event(record: &EventRecord, line: u64, log: &mut LogBuilder) -> Result<(
             size_bytes: None,
             sent_bytes: None,
             is_part: false,
+            is_server_side: false,
             request: record.request.as_deref().map(RequestId::of).unwrap_or_default(),
             line,
         })
@@ -120,7 +121,9 @@ fn take_event(record: &EventRecord, line: u64, log: &mut LogBuilder) -> Result<(
                 log.mark_read_by_part(read.bucket, read.key);
             }
         }
-        EventEffect::ReadAll => log.add_access(found(LoggedOperation::Get)?)?,
+        EventEffect::ReadAll => {
+            log.add_access(ParsedAccess { is_server_side: true, ..found(LoggedOperation::Get)? })?;
+        }
         EventEffect::Write => {
             log.add_write(ParsedAccess { size_bytes, ..found(LoggedOperation::Put)? }, created)?;
         }
@@ -149,13 +152,15 @@ fn add_other_costs(
     (event, effect): (&str, EventEffect),
     log: &mut LogBuilder,
 ) {
-    if effect == EventEffect::Read {
-        // Other services of AWS have their name in place of an address.
-        let client = record.client.as_deref().map(|client| client.parse().ok());
-        client
-            .into_iter()
-            .for_each(|to| log.count_sent(record.additional.bytes_out.0.unwrap_or(0), to));
+    // Other services of AWS have their name in place of an address.
+    if let Some(client) = record.client.as_deref().map(|client| client.parse().ok()) {
+        if effect == EventEffect::Read {
+            log.count_sent(record.additional.bytes_out.0.unwrap_or(0), client);
+        } else if effect == EventEffect::Write || event == "UploadPart" {
+            log.count_received(record.additional.bytes_in.0.unwrap_or(0), client);
+        }
     }
+
     let kind = match effect {
         EventEffect::Nothing | EventEffect::Assemble => requests::kind_by_name(event),
         _ => None,
@@ -189,7 +194,14 @@ fn add_copied(
         .ok_or("its copy source is not a bucket and key")?;
     let range = record.parameters.copied_range.as_deref().and_then(range_length);
     let is_part = range.is_none() && record.name.as_deref() == Some("UploadPartCopy");
-    log.add_access(ParsedAccess { bucket, key, sent_bytes: range, is_part, ..found })
+    log.add_access(ParsedAccess {
+        bucket,
+        key,
+        sent_bytes: range,
+        is_part,
+        is_server_side: true,
+        ..found
+    })
 }
 
 /// The length of a range such as `bytes=0-99`.

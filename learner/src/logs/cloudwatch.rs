@@ -29,6 +29,10 @@ pub struct AccessRecord {
     http_status: Count,
     #[serde(deserialize_with = "text")]
     remote_ip: Option<String>,
+    #[serde(deserialize_with = "text")]
+    requester: Option<String>,
+    #[serde(deserialize_with = "text")]
+    user_agent: Option<String>,
     bytes_sent_size: Count,
     /// The name in tables that people make of the text format.
     bytes_sent: Count,
@@ -42,10 +46,14 @@ impl LogRecord for AccessRecord {
         let at_s = self.request_time.as_deref().and_then(times::of_iso_8601);
         let told = |field: &'_ Option<String>| field.clone().filter(|text| text != "-");
         let (key, version) = (told(&self.key_name), told(&self.version_id));
+        let requester = self.requester.as_deref().unwrap_or_default();
+        let agent = self.user_agent.as_deref().unwrap_or_default();
+
         let request = Request {
             at_s: at_s.ok_or("its request_time is invalid")?,
             bucket: self.bucket_name.as_deref().ok_or("it names no bucket")?,
             client: self.remote_ip.as_deref().and_then(|client| client.parse().ok()),
+            is_from_service: s3::is_service(requester.as_bytes(), agent.as_bytes()),
             id: self.request_id.as_deref().unwrap_or_default(),
             operation: self.operation.as_deref().ok_or("it has no operation")?,
             key: key.as_deref(),

@@ -141,6 +141,7 @@ fn parsed<'a>(
         size_bytes,
         sent_bytes,
         is_part: false,
+        is_server_side: false,
         request: RequestId::default(),
         line: row.position().map_or(0, csv::Position::line),
     })

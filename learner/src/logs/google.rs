@@ -104,6 +104,9 @@ fn take_row(
     if let Some((kind, at_us)) = kind.zip(number(time).ok().flatten()) {
         let has_data = matches!(kind, RequestKind::Part | RequestKind::Chunk);
         let part_bytes = if has_data { byte_count(received_format, received)? } else { None };
+        if let Some((bytes, client)) = part_bytes.zip(client.parse().ok()) {
+            log.count_received(bytes, Some(client));
+        }
 
         let id = RequestId::of(request);
         let request = ParsedRequest { at_s: at_us / 1_000_000, kind, id, upload: None };
@@ -131,6 +134,9 @@ fn take_row(
     if let Some((bytes, client)) = sent_bytes.zip(client.parse().ok()) {
         log.count_sent(bytes, Some(client));
     }
+    if let Some((bytes, client)) = size_bytes.zip(client.parse().ok()) {
+        log.count_received(bytes, Some(client));
+    }
     log.stats.expirations += u64::from(effect == RequestEffect::Delete && agent == RULES_AGENT);
 
     let found = ParsedAccess {
@@ -141,6 +147,7 @@ fn take_row(
         size_bytes,
         sent_bytes,
         is_part: false,
+        is_server_side: false,
         request: RequestId::of(request),
         line: row.position().map_or(0, csv::Position::line),
     };
@@ -156,7 +163,8 @@ fn take_row(
         let sides = [(LoggedOperation::Get, source), (operation, destination)];
         for (operation, (_, key)) in sides.into_iter().filter(|(_, (own, _))| *own == bucket) {
             let key = &keys::decoded(key, Plus::Itself);
-            log.add_access(ParsedAccess { key, operation, ..found })?;
+            let is_server_side = operation == LoggedOperation::Get;
+            log.add_access(ParsedAccess { key, operation, is_server_side, ..found })?;
         }
         return Ok(());
     }

@@ -127,6 +127,7 @@ impl AuditRecord {
             size_bytes: None,
             sent_bytes: None,
             is_part: false,
+            is_server_side: false,
             request: self.request.as_deref().map(RequestId::of).unwrap_or_default(),
             line,
         })

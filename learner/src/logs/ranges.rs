@@ -42,7 +42,7 @@ pub fn fold(accesses: &mut Vec<Access>) {
 }
 
 fn is_ranged(access: &Access, size_bytes: Option<u64>) -> bool {
-    access.is_part || access.sent_bytes().zip(size_bytes).is_some_and(|(sent, size)| sent < size)
+    access.is_part() || access.sent_bytes().zip(size_bytes).is_some_and(|(sent, size)| sent < size)
 }
 
 /// The two as one read. None: they are separate.
@@ -52,8 +52,11 @@ fn merged(first: &Access, next: &Access, size_bytes: Option<u64>) -> Option<Acce
     if to_s - from_s > MERGED_WITHIN_S || from_s / DAY_S != to_s / DAY_S {
         return None;
     }
+    if first.is_server_side() != next.is_server_side() {
+        return None;
+    }
     // The length of these parts is unknown. Together they are taken to be at most the object.
-    if first.is_part && next.is_part {
+    if first.is_part() && next.is_part() {
         return Some(Access { requests, ..*first });
     }
     let sent = first.sent_bytes()?.checked_add(next.sent_bytes()?)?;

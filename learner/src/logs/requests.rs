@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::error::Error;
 use crate::logs::duplicates::RequestId;
 use crate::logs::times;
+use crate::logs::traffic::Traffic;
 use crate::logs::uploads::{CompletedUpload, CompletedUploads, name_hash};
 use crate::spill::sorter::Sorter;
 use crate::spill::{Record, read_array};
@@ -85,9 +86,8 @@ pub struct OtherRequests {
     pub loose_bytes: BTreeMap<LooseParts, u64>,
     /// How many uploads were neither completed nor aborted, by bucket and the midnight after they began.
     pub open_uploads: BTreeMap<(u32, u64), u64>,
-    /// The bytes sent by reads with a logged client address, and the part that stayed in private networks.
-    pub sent_bytes: u128,
-    pub sent_inside_bytes: u128,
+    pub downloads: Traffic,
+    pub uploads: Traffic,
 }
 
 impl OtherRequests {

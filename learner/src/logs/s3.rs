@@ -37,6 +37,8 @@ pub struct Request<'a> {
     pub bucket: &'a str,
     /// None: the log does not tell the client's address.
     pub client: Option<IpAddr>,
+    /// Whether another service of AWS sent it. Transfers to CloudFront pay no egress, whatever its address.
+    pub is_from_service: bool,
     pub id: &'a str,
     pub operation: &'a str,
     /// URL-encoded. None: the operation has no key.
@@ -101,6 +103,7 @@ pub fn take_request(
                 || (effect == RequestEffect::ReadUntold
                     && sent_bytes.is_none()
                     && request.status == Some(206)),
+            is_server_side: matches!(effect, RequestEffect::ReadAll | RequestEffect::ReadPart),
             request: RequestId::of(request.id),
             line,
         })
@@ -187,15 +190,18 @@ fn add_other_costs(
     log: &mut LogBuilder,
 ) {
     let is_done = succeeded(request);
-    match (effect, request.client) {
-        (RequestEffect::Read | RequestEffect::ReadUntold, Some(client)) if is_done => {
-            log.count_sent(request.sent_bytes.unwrap_or(0), Some(client));
+    let is_upload = effect == RequestEffect::Write || request.operation == "REST.PUT.PART";
+    let is_download = matches!(effect, RequestEffect::Read | RequestEffect::ReadUntold);
+
+    if is_done && (request.is_from_service || request.client.is_some()) {
+        let client = request.client.filter(|_| !request.is_from_service);
+        if is_download {
+            log.count_sent(request.sent_bytes.unwrap_or(0), client);
+        } else if is_upload {
+            log.count_received(request.size_bytes.unwrap_or(0), client);
         }
-        (RequestEffect::ReadAll, _) if is_done => {
-            log.count_sent(request.size_bytes.unwrap_or(0), None);
-        }
-        _ => {}
     }
+
     let kind = match operations::kind(request.operation, effect) {
         kind if is_done => kind,
         Some(RequestKind::List) => None,
@@ -251,7 +257,7 @@ pub fn request(line: &[u8]) -> Result<Request<'_>, &'static str> {
     let (bucket, rest) = next(rest)?;
     let (at_s, rest) = time(rest).ok_or("its third field is not a time in brackets")?;
     let (client, rest) = next(rest)?;
-    let (_, rest) = next(rest)?;
+    let (requester, rest) = next(rest)?;
     let (id, rest) = next(rest)?;
     let (operation, rest) = next(rest)?;
     let (key, rest) = next(rest)?;
@@ -261,11 +267,13 @@ pub fn request(line: &[u8]) -> Result<Request<'_>, &'static str> {
     let key = Some(text(key)?).filter(|key| *key != "-");
     let FieldsAfterUri { status, sent_bytes, size_bytes, rest } = after;
     let version = version(rest);
+    let agent = rest.split(|byte| *byte == b'"').nth(3).unwrap_or_default();
     let client = text(client).ok().and_then(|client| client.parse().ok());
     Ok(Request {
         at_s,
         bucket,
         client,
+        is_from_service: is_service(requester, agent),
         id,
         operation,
         key,
@@ -275,6 +283,10 @@ pub fn request(line: &[u8]) -> Result<Request<'_>, &'static str> {
         size_bytes,
         version,
     })
+}
+
+pub fn is_service(requester: &[u8], user_agent: &[u8]) -> bool {
+    requester.starts_with(b"svc:") || user_agent == b"Amazon CloudFront"
 }
 
 /// Parses `[06/Feb/2019:00:00:38 +0000]`. Returns the rest of the line too.

@@ -129,7 +129,7 @@ mod tests {
     fn reads_of_one_day_are_one() {
         let mut memory = Memory { is_seen: true, ..Memory::default() };
         for at_s in [5 * DAY_S, 5 * DAY_S + 9, 8 * DAY_S] {
-            memory.read(Read { at_s, bytes: 7, requests: 1 });
+            memory.read(Read::download(at_s, 7, 1));
         }
         assert_eq!((memory.days, memory.requests, memory.sent_bytes), (2, 3, 21));
         assert_eq!(memory.gaps_s, [Some(3 * DAY_S - 9), Some(5 * DAY_S), None]);

@@ -71,6 +71,19 @@ pub struct Read {
     pub bytes: u64,
     /// The number of requests that are charged: one, or one for each part.
     pub requests: u32,
+    /// It is the source of a copy or a query at the provider, which pays for retrieval but not for egress.
+    pub is_server_side: bool,
+}
+
+impl Read {
+    pub fn download(at_s: u64, bytes: u64, requests: u32) -> Self {
+        Self { at_s, bytes, requests, is_server_side: false }
+    }
+
+    /// The bytes that reach the client.
+    pub fn downloaded_bytes(self) -> u64 {
+        if self.is_server_side { 0 } else { self.bytes }
+    }
 }
 
 /// One version of an object: its whole life, or the part within a window.
@@ -210,7 +223,8 @@ pub fn lives_within(
                     None => open.insert(unseen(access)?),
                 };
                 let bytes = access.sent_bytes().unwrap_or(life.size_bytes);
-                life.reads.push(Read { at_s, bytes, requests: access.requests() });
+                let is_server_side = access.is_server_side();
+                life.reads.push(Read { at_s, bytes, requests: access.requests(), is_server_side });
             }
             LoggedOperation::Delete => {
                 let life = match open.take() {

@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn points_are_the_ends_of_days_with_reads_and_idle_ages() {
-        let read = |day: u64| Read { at_s: day * DAY_S + 100, bytes: 1, requests: 1 };
+        let read = |day: u64| Read::download(day * DAY_S + 100, 1, 1);
         let mut life =
             Life::lasting(1, (10 * DAY_S + 50, 60 * DAY_S), vec![read(15), read(15), read(50)]);
         assert_eq!(days(&life), [12, 14, 16, 17, 19, 23, 30, 46, 51, 52, 54, 58]);

@@ -139,7 +139,7 @@ fn life(midnights: u64) -> impl Strategy<Value = Life> {
             let at = |after: u64| from_s + after % (until_s - from_s);
             let mut reads: Vec<Read> = reads
                 .into_iter()
-                .map(|(after, bytes, requests)| Read { at_s: at(after), bytes, requests })
+                .map(|(after, bytes, requests)| Read::download(at(after), bytes, requests))
                 .collect();
             reads.sort_by_key(|read| read.at_s);
             let idle_since_s = if is_new { from_s } else { from_s - idle };

@@ -204,6 +204,6 @@ fn line(day: f64, request: &str, size_bytes: u64, id: &str) -> String {
     let time = format!("{:02}/{month}/{}:{}", date.day, date.year, clock(at_s));
 
     format!(
-        "o b [{time} +0000] 10.0.0.1 r - {request} - - {size_bytes} 7 - \"-\" \"agent\" {id} host\n"
+        "o b [{time} +0000] 192.0.2.3 r - {request} - - {size_bytes} 7 - \"-\" \"agent\" {id} host\n"
     )
 }

@@ -66,11 +66,14 @@ impl NodeCache {
 
         self.expire(read.at_s);
 
-        if let Some(mut entry) = self.entries.get_mut(&read.version)
-            && entry.is_complete
-            && entry.is_fresh(read.at_s)
-        {
-            entry.read_s = read.at_s;
+        let is_whole = read.sent_bytes >= read.size_bytes;
+        let cached = self.entries.peek(&read.version);
+
+        if cached.is_some_and(|entry| entry.is_complete && entry.is_fresh(read.at_s)) {
+            // A range keeps only its own pieces from expiring or being evicted.
+            if is_whole && let Some(mut entry) = self.entries.get_mut(&read.version) {
+                entry.read_s = read.at_s;
+            }
             return 0;
         }
 
@@ -82,7 +85,7 @@ impl NodeCache {
 
         // A larger object evicts its own first pieces, and all other new data.
         let bytes_max = self.entries.capacity() / NEW_DATA_PART;
-        let is_complete = read.sent_bytes >= read.size_bytes && read.size_bytes <= bytes_max;
+        let is_complete = is_whole && read.size_bytes <= bytes_max;
 
         let entry = Entry { read_s: read.at_s, bytes: bytes.min(bytes_max), is_complete };
         self.entries.insert(read.version, entry);
@@ -150,6 +153,11 @@ mod tests {
     fn a_range_is_a_hit_only_after_a_whole_read() {
         let reads = [(0, 1, 60), (0, 1, 60), (0, 1, 500), (0, 1, 60)];
         assert_eq!(misses(500, &reads), [60, 60, 100, 0]);
+    }
+
+    #[test]
+    fn a_range_does_not_keep_the_whole_object() {
+        assert_eq!(misses(500, &[(0, 1, 100), (20, 1, 1), (35, 1, 100)]), [100, 0, 100]);
     }
 
     #[test]

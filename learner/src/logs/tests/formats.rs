@@ -126,7 +126,7 @@ fn what_ceph_writes_is_read() {
         whole.replace("PUT", "GET").replace("put_", "get_").replace("200 - 5 5", "206 - - 5");
     let log = read(&folder.file("log", (part.to_owned() + &whole + &range).as_bytes())).unwrap();
     assert_eq!((log.accesses.len(), log.stats.ignored), (2, 1));
-    assert!(log.accesses.to_vec()[1].is_part);
+    assert!(log.accesses.to_vec()[1].is_part());
 }
 
 #[test]

@@ -103,7 +103,7 @@ mod tests {
             (0..random.random_range(0..6)).map(|_| random.random_range(from_s..until_s)).collect();
         times.sort_unstable();
         times.dedup();
-        let read = |at_s| Read { at_s, bytes: size_bytes, requests: 1 };
+        let read = |at_s| Read::download(at_s, size_bytes, 1);
         let reads = times.into_iter().map(read).collect();
         Life { object, ..Life::lasting(size_bytes, (from_s, until_s), reads) }
     }

@@ -26,8 +26,8 @@ pub struct HostingArgs {
     /// Also compare this price book, in place of the built-in one of its provider (repeatable).
     #[arg(help_heading = HOSTING, long, value_name = "BOOK")]
     pub compare_prices: Vec<String>,
-    /// The share of bytes that clients outside the current provider's network read and write
-    /// [default: 0, or 100 with --egress-to internet].
+    /// The share of bytes that clients outside the current provider's network read and write. Private
+    /// addresses in the log count as inside [default: 0, or 100 with --egress-to internet].
     #[arg(help_heading = HOSTING, long, value_name = "PERCENT", value_parser = value_parser!(u8).range(..=100))]
     outside_percent: Option<u8>,
     /// The number of servers in a cluster [default: 3].
