@@ -135,7 +135,7 @@ impl EventLog {
                 let (idle_since_s, forecast) = (point.idle_since_s, next_forecast());
                 write(point.at_s, EventKind::Point { idle_since_s, forecast })?;
             }
-            if let Some(Read { at_s, bytes, requests, is_server_side }) = read.copied() {
+            if let Some(Read { at_s, bytes, requests, is_server_side, .. }) = read.copied() {
                 write(at_s, EventKind::Read { bytes, requests, is_server_side })?;
             }
         }

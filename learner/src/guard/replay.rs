@@ -93,9 +93,10 @@ impl<'a> BucketReplay<'a> {
         self.planned.remove(&object);
         match kind {
             EventKind::Begin(start) => self.begin(object, *start),
-            EventKind::Read { bytes, requests, is_server_side } => {
-                self.charge(object, Happening::Read(Read { at_s, bytes, requests, is_server_side }))
-            }
+            EventKind::Read { bytes, requests, is_server_side } => self.charge(
+                object,
+                Happening::Read(Read { is_server_side, ..Read::download(at_s, bytes, requests) }),
+            ),
             EventKind::Point { idle_since_s, forecast } => {
                 self.charge(object, Happening::Rest(at_s));
                 self.plan(object, idle_since_s, forecast.as_deref())?;

@@ -9,8 +9,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bill::present::Present;
 use crate::error::Error;
-use crate::hosting::Inputs;
 use crate::hosting::cache::node::NodeCache;
+use crate::hosting::{Inputs, outside};
 use crate::objects::history::{self, Window};
 use crate::spill::sorter::{Sorted, Sorter};
 use crate::spill::{Record, read_array};
@@ -71,6 +71,11 @@ fn reads_by_time(inputs: Inputs<'_>, window: Window) -> Result<Reads, Error> {
     let Inputs { log, book, options, .. } = inputs;
     let present = Present::new(log, book, &options.present_rules);
 
+    // Clients inside the provider's network keep reading from the source.
+    let skips_inside = outside::trusts_addresses(inputs);
+    let uses_cache =
+        |read: &&history::Read| !read.is_server_side && !(read.is_inside && skips_inside);
+
     let mut sorter = Sorter::new(IN_MEMORY_MAX);
     let mut bypassing_bytes = 0;
     let mut objects = log.accesses.whole().objects();
@@ -86,7 +91,7 @@ fn reads_by_time(inputs: Inputs<'_>, window: Window) -> Result<Reads, Error> {
         for (life, course) in lives.iter().zip(courses) {
             version += 1;
 
-            for read in life.reads.iter().filter(|read| !read.is_server_side) {
+            for read in life.reads.iter().filter(uses_cache) {
                 let is_archived = book.tiers[course.tier_at(read.at_s)].restore.is_some();
 
                 if is_cacheable && !is_archived {

@@ -147,9 +147,14 @@ impl<'a> Estimator<'a> {
         let price = cheapest_price(self.inputs);
 
         let storage = rent(book, price, self.workload.all.stored_bytes(spans));
-        let surcharge =
-            self.workload.short_lived_surcharge as f64 / (spans.storage_days * DAY_S as f64);
-        amount(storage + rent(book, NanoUsd(1), surcharge) + self.current_egress())
+        let surcharge = self.surcharge_month(self.workload.short_lived_surcharge);
+        amount(storage + surcharge + self.current_egress())
+    }
+
+    /// The monthly cost of a sum of byte-seconds times storage prices.
+    fn surcharge_month(&self, surcharge: u128) -> f64 {
+        let log_s = self.workload.spans.storage_days * DAY_S as f64;
+        rent(self.inputs.book, NanoUsd(1), surcharge as f64 / log_s)
     }
 
     /// The cheapest month without a cluster: under any simulated policy, or after the first moves.
@@ -223,6 +228,7 @@ impl<'a> Estimator<'a> {
         costs.storage_nanousd +=
             self.at_current_provider(self.workload.noncurrent_in_cluster).storage_nanousd;
         costs.storage_nanousd += amount(rent(book, hot.storage, retained_bytes));
+        costs.storage_nanousd += amount(self.surcharge_month(self.workload.unarchived_surcharge));
         costs.requests_nanousd += amount(backups + listings);
         costs.servers_nanousd = assumptions.cluster_month_nanousd();
         costs.exit_fee_nanousd = amount(self.removal_fees + copying + warming);
@@ -241,7 +247,7 @@ impl<'a> Estimator<'a> {
 
     /// The cheapest cache in front of `base`, which is one of the provider's features.
     pub fn cache(&self, base: &HostingOption) -> Result<HostingOption, Error> {
-        let Inputs { log, book, assumptions, .. } = self.inputs;
+        let Inputs { book, assumptions, .. } = self.inputs;
         let mut caches: Vec<Cache> = self
             .cache_node_sizes()
             .into_iter()
@@ -256,9 +262,7 @@ impl<'a> Estimator<'a> {
         let Kind::Feature(feature) = base.kind else {
             unreachable!("a cache is compared only in front of the current provider");
         };
-        let uncertainty = log.cacheability.lacks_a_bucket(&log.names).then(|| {
-            "no inventory shows whether objects are encrypted with KMS or a customer's key, which bypass the cache".to_owned()
-        });
+        let uncertainties = self.cache_uncertainties();
 
         let options = caches.iter().map(|cache| {
             let total_bytes = i128::from(cache.node_bytes) * i128::from(assumptions.servers);
@@ -280,13 +284,30 @@ impl<'a> Estimator<'a> {
                 ..base.costs
             };
             HostingOption {
-                uncertainties: Vec::from_iter(uncertainty.clone()),
+                uncertainties: uncertainties.clone(),
                 ..HostingOption::new(option::CACHE, description, kind, costs)
             }
         });
 
         let cheapest = options.min_by_key(|option| option.month_nanousd);
         Ok(cheapest.expect("at least one size is tried"))
+    }
+
+    /// Each text continues "because".
+    fn cache_uncertainties(&self) -> Vec<String> {
+        let log = self.inputs.log;
+        let mut reasons = Vec::new();
+
+        if log.cacheability.lacks_a_bucket(&log.names) {
+            let keys = "no inventory shows whether objects are encrypted with KMS or a customer's key, \
+                        which bypass the cache";
+            reasons.push(keys.to_owned());
+        }
+        if self.outside.downloads > 0.0 && !self.outside.are_readers_known {
+            let readers = "the log does not show which reads come from outside, and only those fill the cache";
+            reasons.push(readers.to_owned());
+        }
+        reasons
     }
 
     fn cache_node_sizes(&self) -> Vec<u64> {

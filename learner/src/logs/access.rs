@@ -41,9 +41,11 @@ impl ByteCount {
     }
 }
 
-/// The flags of a read: it has a part of unknown length, or the provider uses the bytes itself.
+/// The flags of a read: it has a part of unknown length, the provider uses the bytes itself, or its client is inside
+/// the provider's network.
 pub(super) const IS_PART: u8 = 128;
 pub(super) const IS_SERVER_SIDE: u8 = 64;
+pub(super) const IS_INSIDE: u8 = 32;
 
 /// A request, or several range requests that count as one read. Small, as there may be millions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,6 +109,11 @@ impl Access {
     /// Whether it reads the source of a copy or a query, so that the bytes do not reach the client.
     pub fn is_server_side(&self) -> bool {
         self.flags & IS_SERVER_SIDE != 0
+    }
+
+    /// Whether the log shows that its client is inside the provider's network.
+    pub fn is_inside(&self) -> bool {
+        self.flags & IS_INSIDE != 0
     }
 
     pub fn requests(&self) -> u32 {

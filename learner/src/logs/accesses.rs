@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::error::Error;
-use crate::logs::access::{Access, ByteCount, IS_PART, IS_SERVER_SIDE, LoggedOperation};
+use crate::logs::access::{Access, ByteCount, IS_INSIDE, IS_PART, IS_SERVER_SIDE, LoggedOperation};
 use crate::spill::file::{EncryptedFile, Reader, Writer};
 use crate::spill::{Record, read_array};
 
@@ -210,7 +210,7 @@ impl AccessesBuilder {
 }
 
 /// The flags of an access share the byte of its operation.
-const FLAGS: u8 = IS_PART | IS_SERVER_SIDE;
+const FLAGS: u8 = IS_PART | IS_SERVER_SIDE | IS_INSIDE;
 
 impl Record for Access {
     type Key = (u32, u32, u32);

@@ -6,7 +6,7 @@
 //! - A read records the bytes sent and a write the bytes received, but no record has the size of a blob. Other
 //!   sizes come from an inventory, from the blocks of an upload or from reads.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use serde::Deserialize;
 
@@ -18,7 +18,7 @@ use crate::logs::json::LogRecord;
 use crate::logs::json::fields::{Count, or_nothing, text};
 use crate::logs::requests::ParsedRequest;
 use crate::logs::version_id::VersionId;
-use crate::logs::{keys, times};
+use crate::logs::{keys, times, traffic};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -77,16 +77,17 @@ impl ResourceRecord {
         Some((parts.next().unwrap_or_default(), parts.next().unwrap_or_default()))
     }
 
+    fn client(&self) -> Option<IpAddr> {
+        Some(self.client.as_deref()?.parse::<SocketAddr>().ok()?.ip())
+    }
+
     fn count_traffic(&self, name: &str, log: &mut LogBuilder) {
-        let client = self.client.as_deref().and_then(|client| client.parse::<SocketAddr>().ok());
-        let Some(client) = client.filter(|_| self.is_done()) else { return };
+        let Some(client) = self.client().filter(|_| self.is_done()) else { return };
         let Properties { sent, received, .. } = self.properties;
 
         match name {
-            "GetBlob" | "ReadFile" => log.count_sent(sent.0.unwrap_or(0), Some(client.ip())),
-            "PutBlob" | "PutBlock" => {
-                log.count_received(received.0.unwrap_or(0), Some(client.ip()))
-            }
+            "GetBlob" | "ReadFile" => log.count_sent(sent.0.unwrap_or(0), Some(client)),
+            "PutBlob" | "PutBlock" => log.count_received(received.0.unwrap_or(0), Some(client)),
             _ => {}
         }
     }
@@ -150,6 +151,7 @@ impl LogRecord for ResourceRecord {
             sent_bytes,
             is_part: false,
             is_server_side: name == "CopyBlobSource",
+            is_inside: self.client().is_some_and(|client| traffic::is_inside(Some(client))),
             request: self.request.as_deref().map(RequestId::of).unwrap_or_default(),
             line,
         };

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::error::Error;
-use crate::logs::access::{Access, IS_PART, IS_SERVER_SIDE, LoggedOperation};
+use crate::logs::access::{Access, IS_INSIDE, IS_PART, IS_SERVER_SIDE, LoggedOperation};
 use crate::logs::accesses::AccessesBuilder;
 use crate::logs::cacheability::Cacheability;
 use crate::logs::classes::StorageClasses;
@@ -46,6 +46,8 @@ pub struct ParsedAccess<'a> {
     pub is_part: bool,
     /// As in [`Access::is_server_side`].
     pub is_server_side: bool,
+    /// As in [`Access::is_inside`].
+    pub is_inside: bool,
     pub request: RequestId,
     /// The line number in its file.
     pub line: u64,
@@ -133,7 +135,8 @@ impl LogBuilder {
         let access = access.with_bytes(found.size_bytes, found.sent_bytes);
         let part = if found.is_part { IS_PART } else { 0 };
         let server_side = if found.is_server_side { IS_SERVER_SIDE } else { 0 };
-        let access = Access { flags: part | server_side, ..access };
+        let inside = if found.is_inside { IS_INSIDE } else { 0 };
+        let access = Access { flags: part | server_side | inside, ..access };
         self.storage_error =
             self.accesses.push(IdentifiedAccess { access, request: found.request }).err();
 

@@ -20,6 +20,7 @@ use crate::logs::json::LogRecord;
 use crate::logs::keys::{self, Plus};
 use crate::logs::requests::{self, ParsedRequest, ParsedUpload};
 use crate::logs::times;
+use crate::logs::traffic;
 use crate::logs::version_id::VersionId;
 
 /// What an event does to an object.
@@ -100,6 +101,10 @@ fn take_event(record: &EventRecord, line: u64, log: &mut LogBuilder) -> Result<(
             sent_bytes: None,
             is_part: false,
             is_server_side: false,
+            is_inside: record
+                .client
+                .as_deref()
+                .is_some_and(|client| traffic::is_inside(client.parse().ok())),
             request: record.request.as_deref().map(RequestId::of).unwrap_or_default(),
             line,
         })

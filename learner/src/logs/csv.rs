@@ -142,6 +142,7 @@ fn parsed<'a>(
         sent_bytes,
         is_part: false,
         is_server_side: false,
+        is_inside: false,
         request: RequestId::default(),
         line: row.position().map_or(0, csv::Position::line),
     })

@@ -17,6 +17,7 @@ use crate::logs::keys::{self, Plus};
 use crate::logs::numbers::{self, NumberFormat};
 use crate::logs::requests::{ParsedRequest, RequestKind};
 use crate::logs::tables::{self, Header};
+use crate::logs::traffic;
 use crate::logs::version_id::VersionId;
 
 /// In small letters, as tables are recognized by them.
@@ -148,6 +149,7 @@ fn take_row(
         sent_bytes,
         is_part: false,
         is_server_side: false,
+        is_inside: client.parse().is_ok_and(|client| traffic::is_inside(Some(client))),
         request: RequestId::of(request),
         line: row.position().map_or(0, csv::Position::line),
     };

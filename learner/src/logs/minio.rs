@@ -128,6 +128,7 @@ impl AuditRecord {
             sent_bytes: None,
             is_part: false,
             is_server_side: false,
+            is_inside: false,
             request: self.request.as_deref().map(RequestId::of).unwrap_or_default(),
             line,
         })

@@ -52,7 +52,7 @@ fn merged(first: &Access, next: &Access, size_bytes: Option<u64>) -> Option<Acce
     if to_s - from_s > MERGED_WITHIN_S || from_s / DAY_S != to_s / DAY_S {
         return None;
     }
-    if first.is_server_side() != next.is_server_side() {
+    if first.is_server_side() != next.is_server_side() || first.is_inside() != next.is_inside() {
         return None;
     }
     // The length of these parts is unknown. Together they are taken to be at most the object.

@@ -28,7 +28,7 @@ use crate::logs::lines::{Line, next};
 use crate::logs::requests::{ParsedRequest, ParsedUpload, RequestKind};
 use crate::logs::s3::operations::{RequestEffect, effect};
 use crate::logs::version_id::VersionId;
-use crate::logs::{keys, times};
+use crate::logs::{keys, times, traffic};
 
 /// The relevant fields of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,6 +104,8 @@ pub fn take_request(
                     && sent_bytes.is_none()
                     && request.status == Some(206)),
             is_server_side: matches!(effect, RequestEffect::ReadAll | RequestEffect::ReadPart),
+            is_inside: request.is_from_service
+                || request.client.is_some_and(|client| traffic::is_inside(Some(client))),
             request: RequestId::of(request.id),
             line,
         })

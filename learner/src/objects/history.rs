@@ -73,11 +73,13 @@ pub struct Read {
     pub requests: u32,
     /// It is the source of a copy or a query at the provider, which pays for retrieval but not for egress.
     pub is_server_side: bool,
+    /// The log shows that its client is inside the provider's network.
+    pub is_inside: bool,
 }
 
 impl Read {
     pub fn download(at_s: u64, bytes: u64, requests: u32) -> Self {
-        Self { at_s, bytes, requests, is_server_side: false }
+        Self { at_s, bytes, requests, is_server_side: false, is_inside: false }
     }
 
     /// The bytes that reach the client.
@@ -223,8 +225,11 @@ pub fn lives_within(
                     None => open.insert(unseen(access)?),
                 };
                 let bytes = access.sent_bytes().unwrap_or(life.size_bytes);
-                let is_server_side = access.is_server_side();
-                life.reads.push(Read { at_s, bytes, requests: access.requests(), is_server_side });
+                life.reads.push(Read {
+                    is_server_side: access.is_server_side(),
+                    is_inside: access.is_inside(),
+                    ..Read::download(at_s, bytes, access.requests())
+                });
             }
             LoggedOperation::Delete => {
                 let life = match open.take() {

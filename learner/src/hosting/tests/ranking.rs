@@ -19,6 +19,7 @@ use crate::options::Options;
 use crate::progress::Progress;
 use crate::report::Report;
 use crate::simulator::simulate;
+use crate::tests::old_objects::read_with_inventory;
 
 /// For a year, the header of each of 200 files is read every 20 days, which keeps Intelligent-Tiering expensive. A crawl
 /// of 30 days in the last third keeps the cautious rules from moving them.
@@ -310,4 +311,22 @@ fn a_move_must_beat_colder_classes_behind_a_cache_however_short_the_log() {
         let hosting = Simulation::new(&lines).compare(&outside());
         assert_eq!(hosting.recommended, option::CACHE, "{days} days: {:?}", hosting.verdict);
     }
+}
+
+#[test]
+fn archived_objects_cost_at_least_the_cheapest_class_of_a_cluster() {
+    let rows =
+        (0..10).map(|key| format!("b,{key},{},2023-01-01T00:00:00Z,DEEP_ARCHIVE\n", 1024 * GIB));
+    let inventory =
+        format!("Bucket,Key,Size,LastModifiedDate,StorageClass\n{}", String::from_iter(rows));
+    let log = read_with_inventory(&unread(1, 365), &inventory);
+
+    let policies = vec!["guarded".to_owned()];
+    let options = Options { allow_archive: false, policies, ..Options::default() };
+    let mut simulation = Simulation::of_log(log, options);
+    simulation.report = Some(report(&simulation));
+
+    let hosting = simulation.compare(&Assumptions::default());
+    assert_dollars(find(&hosting, option::STAY).costs.storage_nanousd, 10_240.0 * 0.000_99);
+    assert_dollars(find(&hosting, option::TIERING).costs.storage_nanousd, 10_240.0 * 0.004);
 }

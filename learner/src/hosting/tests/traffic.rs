@@ -31,7 +31,7 @@ impl Format {
         let size = 100 * GIB;
         let (received, sent) = [(size, 0), (0, size), (0, 0)][request as usize];
         let named = |names: [&'static str; 3]| names[request as usize];
-        let id = format!("R{day}{request:?}");
+        let id = format!("R{day}{request:?}{client}");
 
         match self {
             Self::ServerLog => format!(
@@ -121,6 +121,24 @@ fn private_addresses_are_inside_whatever_the_owner_says() {
 
         let hosting = format.compare(&[(Request::Upload, PUBLIC), (Request::Download, PRIVATE)]);
         assert_eq!(egress(&hosting, option::STAY), 0, "{format:?}");
+    }
+}
+
+#[test]
+fn readers_inside_do_not_fill_the_cache() {
+    let assumptions = Assumptions { cache_bytes: Some(100 * TB), ..outside() };
+
+    for format in FORMATS {
+        let cached_share = |first_reader| {
+            let requests = [(Request::Download, first_reader), (Request::Download, PUBLIC)];
+            let simulation = Simulation::with_rules(books::builtin(), format.log(&requests), "");
+
+            let hosting = simulation.compare(&assumptions);
+            egress(&hosting, option::CACHE) as f64 / egress(&hosting, option::STAY) as f64
+        };
+
+        assert!(cached_share("192.0.2.4") < 0.51, "{format:?}");
+        assert!(cached_share(PRIVATE) > 0.99, "{format:?}");
     }
 }
 
