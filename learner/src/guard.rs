@@ -70,7 +70,7 @@ pub fn budgets(all_hot: &Ledger<'_>, names: &Names) -> Result<Vec<i128>, Error> 
 pub fn run<'a>(
     config: ReplayConfig<'a>,
     (empty, budgets): (&Ledger<'a>, &[i128]),
-    mut logs: Vec<EventLog>,
+    logs: &mut [EventLog],
     (resources, decision_log): (GuardResources<'_>, &DecisionLog<'_>),
 ) -> Result<GuardOutcome<'a>, Error> {
     let mut buckets: BTreeMap<u32, BucketReplay<'a>> = BTreeMap::new();
@@ -78,7 +78,7 @@ pub fn run<'a>(
     progress.events_of.store(logs.iter().map(|log| log.events).sum(), Ordering::Relaxed);
     for window in 0..logs.iter().map(EventLog::windows).max().unwrap_or(0) {
         let mut sorter = Sorter::new(resources.events_max);
-        logs.iter_mut().try_for_each(|log| log.drain_window(window, |event| sorter.push(event)))?;
+        logs.iter_mut().try_for_each(|log| log.read_window(window, |event| sorter.push(event)))?;
         for event in sorter.finish()? {
             let event = event?;
             let number = config.names.bucket_of(event.object);

@@ -43,6 +43,9 @@ pub struct Report {
     pub all_hot: Bill,
     #[serde(serialize_with = "with_former_names")]
     pub policies: BTreeMap<String, Bill>,
+    /// The bill of `guarded` if a migration first puts all objects into the hot tier. None: it is the same.
+    #[serde(skip)]
+    pub guarded_after_migration: Option<Bill>,
     /// The savings of each policy, of `optimum` and of `all_hot`, compared with the current bill.
     pub savings: BTreeMap<String, Saving>,
     /// What `guarded` saves compared with the policy `intelligent-tiering`. None: that is not its baseline.

@@ -90,6 +90,8 @@ pub struct EventLog {
     file: File,
     written: u64,
     pub events: u64,
+    /// Whether an existing object begins outside the hot tier.
+    pub has_cold_start: bool,
     windows: Vec<WindowEvents>,
 }
 
@@ -104,7 +106,7 @@ impl EventLog {
     pub fn new(window: Window) -> Result<Self, Error> {
         let file = tempfile::tempfile().map_err(temporary_file_error)?;
         let windows = vec![WindowEvents::default(); window_of(window, window.until_s) + 1];
-        Ok(Self { window, file, written: 0, windows, events: 0 })
+        Ok(Self { window, file, written: 0, windows, events: 0, has_cold_start: false })
     }
 
     pub fn windows(&self) -> usize {
@@ -127,6 +129,8 @@ impl EventLog {
             present: life.present,
             is_index: *is_index,
         };
+        self.has_cold_start |= !life.is_new && life.present.is_some();
+
         let mut write = |at_s, kind| self.write(&Event { at_s, object: life.object, kind });
         write(life.from_s, EventKind::Begin(Box::new(start)))?;
         let mut points = points.iter().peekable();
@@ -155,21 +159,21 @@ impl EventLog {
         Ok(())
     }
 
-    /// Removes the events of a window and passes them to `each`. Those of one object come in order.
-    pub fn drain_window(
+    /// Passes the events of a window to `each`. Those of one object come in order.
+    pub fn read_window(
         &mut self,
         window: usize,
         mut each: impl FnMut(Event) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let WindowEvents { buffer, pieces } = std::mem::take(&mut self.windows[window]);
+        let WindowEvents { buffer, pieces } = &self.windows[window];
         let mut bytes = Vec::new();
-        for (at, length) in pieces {
+        for (at, length) in pieces.iter().copied() {
             bytes.resize(length, 0);
             self.file.seek(SeekFrom::Start(at)).map_err(temporary_file_error)?;
             self.file.read_exact(&mut bytes).map_err(temporary_file_error)?;
             decode_events(&bytes, &mut each)?;
         }
-        decode_events(&buffer, &mut each)
+        decode_events(buffer, &mut each)
     }
 }
 

@@ -30,6 +30,8 @@ pub struct ReplayConfig<'a> {
     pub book: &'a Book,
     /// The tier of the existing objects that have never moved. If the book has another hot tier, a rule moves them.
     pub former_hot: usize,
+    /// Whether all existing objects begin in that tier, as they do after a migration.
+    pub starts_hot: bool,
     pub ticks: &'a Ticks,
     /// When charging begins.
     pub from_s: u64,
@@ -123,6 +125,8 @@ impl<'a> BucketReplay<'a> {
     }
 
     fn begin(&mut self, object: u32, start: LifeStart) {
+        let start =
+            LifeStart { present: start.present.filter(|_| !self.config.starts_hot), ..start };
         let cards = self.config.cards(start.size_bytes);
         let prices = self.config.prices(&cards);
         let mut tracked = TrackedObject::new(prices, (object, start), &mut self.ledger);

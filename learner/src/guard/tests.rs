@@ -356,7 +356,7 @@ fn what_is_recorded_comes_back_window_by_window() {
     (0..TIMES).for_each(|_| log.record(subject, &forecasts).unwrap());
     let mut events: Vec<Event> = Vec::new();
     for place in 0..log.windows() {
-        log.drain_window(place, |event| {
+        log.read_window(place, |event| {
             assert_eq!(crate::guard::event_log::window_of(window, event.at_s), place);
             events.push(event);
             Ok(())

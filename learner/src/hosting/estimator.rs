@@ -147,14 +147,9 @@ impl<'a> Estimator<'a> {
         let price = cheapest_price(self.inputs);
 
         let storage = rent(book, price, self.workload.all.stored_bytes(spans));
-        let surcharge = self.surcharge_month(self.workload.short_lived_surcharge);
-        amount(storage + surcharge + self.current_egress())
-    }
-
-    /// The monthly cost of a sum of byte-seconds times storage prices.
-    fn surcharge_month(&self, surcharge: u128) -> f64 {
-        let log_s = self.workload.spans.storage_days * DAY_S as f64;
-        rent(self.inputs.book, NanoUsd(1), surcharge as f64 / log_s)
+        let surcharge =
+            self.workload.short_lived_surcharge as f64 / (spans.storage_days * DAY_S as f64);
+        amount(storage + rent(book, NanoUsd(1), surcharge) + self.current_egress())
     }
 
     /// The cheapest month without a cluster: under any simulated policy, or after the first moves.
@@ -209,14 +204,13 @@ impl<'a> Estimator<'a> {
     pub fn tiering(&self) -> Option<HostingOption> {
         let Inputs { book, options, advice, report, assumptions, .. } = self.inputs;
         let provider = advice.rules_provider?;
-        let bill = report?.policies.get(guard::NAME)?;
+        let report = report?;
+        let bill = report.guarded_after_migration.as_ref().or(report.policies.get(guard::NAME))?;
         let hot = book.hot_tier();
 
-        // A migration copies every object to the hot tier and reads it back. Objects that were cold
-        // are assumed to stay there for a month, until the planner has moved them again.
+        // A migration copies every object to the hot tier and reads it back.
         let copying = self.moved_objects() * (hot.requests.put.0 + hot.requests.get.0) as f64
             + self.moved_parts() * hot.requests.part.0 as f64;
-        let warming = rent(book, hot.storage, self.workload.remaining.cold_bytes as f64);
 
         let classes = options.allowed(book).into_iter().map(|tier| &book.tiers[tier]);
         let backups: f64 = classes.map(background::backups).sum();
@@ -228,10 +222,9 @@ impl<'a> Estimator<'a> {
         costs.storage_nanousd +=
             self.at_current_provider(self.workload.noncurrent_in_cluster).storage_nanousd;
         costs.storage_nanousd += amount(rent(book, hot.storage, retained_bytes));
-        costs.storage_nanousd += amount(self.surcharge_month(self.workload.unarchived_surcharge));
         costs.requests_nanousd += amount(backups + listings);
         costs.servers_nanousd = assumptions.cluster_month_nanousd();
-        costs.exit_fee_nanousd = amount(self.removal_fees + copying + warming);
+        costs.exit_fee_nanousd = amount(self.removal_fees + copying);
 
         let mut classes = options.allowed(book).into_iter().map(|tier| &book.tiers[tier]);
         let objection = classes

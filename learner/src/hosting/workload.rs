@@ -48,9 +48,6 @@ pub struct Workload<'a> {
     /// What short-lived versions cost at least above the price of the cheapest class, as byte-seconds times that
     /// difference. Minimum storage durations keep them from gaining by a colder class.
     pub short_lived_surcharge: u128,
-    /// In the same unit, what current objects in an archive cost at least in addition after a migration. A simulated
-    /// policy may leave them there, but a cluster has only the allowed classes.
-    pub unarchived_surcharge: u128,
     /// One copy of all versions, and what backups retain.
     pub occupancy: Occupancy,
     pub remaining: Remaining,
@@ -86,7 +83,6 @@ struct Sums<'a> {
     all: Quantities,
     deleted_bytes: u128,
     short_lived_surcharge: u128,
-    unarchived_surcharge: u128,
     occupancy: Occupancy,
     remaining: Remaining,
     growth: Growth,
@@ -183,7 +179,6 @@ impl<'a> Workload<'a> {
             all: sums.all,
             deleted_bytes: sums.deleted_bytes,
             short_lived_surcharge: sums.short_lived_surcharge,
-            unarchived_surcharge: sums.unarchived_surcharge,
             occupancy: sums.occupancy,
             remaining: sums.remaining,
             growth: sums.growth,
@@ -226,7 +221,6 @@ impl<'a> Scan<'a> {
             all: Quantities::default(),
             deleted_bytes: 0,
             short_lived_surcharge: 0,
-            unarchived_surcharge: 0,
             occupancy: Occupancy::default(),
             remaining: Remaining::default(),
             growth: Growth::default(),
@@ -286,9 +280,6 @@ impl<'a> Scan<'a> {
             sums.short_lived_surcharge = sums.short_lived_surcharge.saturating_add(surcharge);
         }
 
-        let unarchived = self.unarchived_surcharge(version);
-        sums.unarchived_surcharge = sums.unarchived_surcharge.saturating_add(unarchived);
-
         let freed_s = life.until_s + if life.has_ended { self.retention_s } else { 0 };
         sums.occupancy.add(life.size_bytes, life.from_s..freed_s, window);
 
@@ -332,17 +323,6 @@ impl<'a> Scan<'a> {
         });
 
         let excess = prices.min().map_or(0, |price| price - self.cheapest_price.0);
-        byte_seconds(life.size_bytes, life.from_s, life.until_s)
-            .saturating_mul(excess.max(0).cast_unsigned())
-    }
-
-    /// See [`Workload::unarchived_surcharge`].
-    fn unarchived_surcharge(&self, version: &StoredVersion<'_>) -> u128 {
-        let life = version.current.and_then(|(life, _)| life.within(self.survey.window));
-        let Some(life) = life.filter(|life| !life.is_new) else { return 0 };
-        let Some(tier) = life.present else { return 0 };
-
-        let excess = self.cheapest_price.0 - idle_price(&self.survey.book.tiers[tier]).0;
         byte_seconds(life.size_bytes, life.from_s, life.until_s)
             .saturating_mul(excess.max(0).cast_unsigned())
     }
@@ -448,8 +428,6 @@ impl Sums<'_> {
         self.deleted_bytes += other.deleted_bytes;
         self.short_lived_surcharge =
             self.short_lived_surcharge.saturating_add(other.short_lived_surcharge);
-        self.unarchived_surcharge =
-            self.unarchived_surcharge.saturating_add(other.unarchived_surcharge);
         self.occupancy.merge(&other.occupancy);
         self.remaining.merge(other.remaining);
         self.growth.merge(other.growth);

@@ -39,6 +39,7 @@ fn report() -> Report {
         optimum: bill(&[3, 2, 2, 2]),
         all_hot: bill(&[20, 20, 20, 20]),
         policies: policies.into_iter().map(|(name, bill)| (name.to_owned(), bill)).collect(),
+        guarded_after_migration: None,
         savings: BTreeMap::new(),
         baseline_saving: None,
     }

@@ -109,13 +109,21 @@ pub fn run_with_forecaster(
     };
     let mut whole = simulation.simulate_all(options.threads.get())?;
     let mut bills_by_policy = BTreeMap::new();
+    let mut guarded_after_migration = None;
     if let Some(all_hot) = whole.ledgers.last().filter(|_| is_guarded) {
         let mut budgets = guard::budgets(all_hot, &log.names)?;
         options.budget.into_iter().for_each(|budget| budgets.fill(budget.0));
         let resources = GuardResources { events_max: options.events_max, progress };
-        let guarded =
-            simulation.run_guard((std::mem::take(&mut whole.guard_inputs), &budgets), resources)?;
+        let mut events = std::mem::take(&mut whole.guard_inputs);
+        let guarded = simulation.run_guard((&mut events, &budgets), false, resources)?;
         bills_by_policy.insert(guard::NAME.to_owned(), Bill::guarded(&guarded, &log.names)?);
+
+        if options.mover == Mover::Provider && events.iter().any(|log| log.has_cold_start) {
+            let resources =
+                GuardResources { events_max: options.events_max, progress: &Progress::default() };
+            let migrated = simulation.run_guard((&mut events, &budgets), true, resources)?;
+            guarded_after_migration = Some(Bill::guarded(&migrated, &log.names)?);
+        }
     }
     let mut bills = whole.ledgers.iter().map(|ledger| Bill::of(ledger, &log.names));
     let mut next = || bills.next().unwrap_or_else(|| Ok(Bill::default()));
@@ -134,6 +142,7 @@ pub fn run_with_forecaster(
         optimum: next()?,
         all_hot: next()?,
         policies: bills_by_policy,
+        guarded_after_migration,
         savings: BTreeMap::new(),
         baseline_saving: None,
     };

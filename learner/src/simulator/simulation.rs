@@ -89,13 +89,16 @@ impl<'a> Simulation<'a> {
         Ok(whole)
     }
 
-    /// Runs the policy `guarded`, which needs the events of all objects.
+    /// Runs the policy `guarded`, which needs the events of all objects. With `starts_hot`, no decision is recorded.
     pub fn run_guard(
         &self,
-        (logs, budgets): (Vec<EventLog>, &[i128]),
+        (logs, budgets): (&mut [EventLog], &[i128]),
+        starts_hot: bool,
         resources: GuardResources<'_>,
     ) -> Result<GuardOutcome<'a>, Error> {
+        let keeps_decisions = self.decision_log.keep.decisions && !starts_hot;
         let config = ReplayConfig {
+            starts_hot,
             names: &self.log.names,
             book: self.guard_book,
             former_hot: self.book.hot,
@@ -103,7 +106,7 @@ impl<'a> Simulation<'a> {
             from_s: self.window.from_s,
             allowed: self.allowed,
             egress_byte: self.book.for_bytes(self.egress, 1),
-            recorded_as: self.decision_log.keep.decisions.then_some(self.names().count()),
+            recorded_as: keeps_decisions.then_some(self.names().count()),
         };
         let empty = Ledger::new(self.book, self.ticks, self.window);
         guard::run(config, (&empty, budgets), logs, (resources, self.decision_log))

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use vaultaire_proto::prices::books;
 
 use super::{
-    GIB, MONTH_DAYS, Simulation, TB, assert_dollars, aws_egress, find, line, outside, read_daily,
-    unread,
+    GIB, MONTH_DAYS, Simulation, TB, assert_dollars, aws_egress, find, idle_objects_in, line,
+    outside, read_daily, unread,
 };
 use crate::advice::besides::BesideKind;
 use crate::bill::decisions::RecordingOptions;
@@ -19,7 +19,6 @@ use crate::options::Options;
 use crate::progress::Progress;
 use crate::report::Report;
 use crate::simulator::simulate;
-use crate::tests::old_objects::read_with_inventory;
 
 /// For a year, the header of each of 200 files is read every 20 days, which keeps Intelligent-Tiering expensive. A crawl
 /// of 30 days in the last third keeps the cautious rules from moving them.
@@ -314,19 +313,22 @@ fn a_move_must_beat_colder_classes_behind_a_cache_however_short_the_log() {
 }
 
 #[test]
-fn archived_objects_cost_at_least_the_cheapest_class_of_a_cluster() {
-    let rows =
-        (0..10).map(|key| format!("b,{key},{},2023-01-01T00:00:00Z,DEEP_ARCHIVE\n", 1024 * GIB));
-    let inventory =
-        format!("Bucket,Key,Size,LastModifiedDate,StorageClass\n{}", String::from_iter(rows));
-    let log = read_with_inventory(&unread(1, 365), &inventory);
+fn automatic_tiering_starts_in_the_hot_tier_whatever_the_present_class() {
+    let storage = |class: &str| {
+        let policies = vec!["guarded".to_owned()];
+        let options = Options { allow_archive: false, policies, ..Options::default() };
+        let mut simulation = Simulation::of_log(idle_objects_in(class), options);
+        simulation.report = Some(report(&simulation));
 
-    let policies = vec!["guarded".to_owned()];
-    let options = Options { allow_archive: false, policies, ..Options::default() };
-    let mut simulation = Simulation::of_log(log, options);
-    simulation.report = Some(report(&simulation));
+        let hosting = simulation.compare(&Assumptions::default());
+        [option::STAY, option::TIERING].map(|name| find(&hosting, name).costs.storage_nanousd)
+    };
 
-    let hosting = simulation.compare(&Assumptions::default());
-    assert_dollars(find(&hosting, option::STAY).costs.storage_nanousd, 10_240.0 * 0.000_99);
-    assert_dollars(find(&hosting, option::TIERING).costs.storage_nanousd, 10_240.0 * 0.004);
+    let [hot_today, hot_migrated] = storage("STANDARD");
+    for class in ["INTELLIGENT_TIERING", "GLACIER_IR", "DEEP_ARCHIVE"] {
+        let [today, migrated] = storage(class);
+
+        assert!(today < hot_today / 4, "{class}");
+        assert_eq!(migrated, hot_migrated, "{class}");
+    }
 }
