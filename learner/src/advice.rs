@@ -118,6 +118,9 @@ pub struct Advice {
     pub uncertainties: Vec<String>,
     #[serde(skip)]
     pub has_cold_objects: bool,
+    /// Whether the log overwrites blobs at Azure, where they keep their tier.
+    #[serde(skip)]
+    pub has_azure_overwrites: bool,
     /// The first bucket whose noncurrent versions disappear without a known rule, and after how many days they do.
     #[serde(skip)]
     pub unexplained_expiration: Option<(String, u64)>,
@@ -176,6 +179,9 @@ impl Advice {
         let unexplained = survey.replay().retention.unexplained_days();
         advice.unexplained_expiration =
             unexplained.map(|(bucket, days)| (names[bucket as usize].clone(), days)).next();
+
+        advice.has_azure_overwrites =
+            advice.rules_provider == Some(Provider::Azure) && !log.overwritten.is_empty();
 
         let (buckets, mut found) = survey.sum_up()?;
         let evidence = Evidence { book, period: survey.period };

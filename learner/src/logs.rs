@@ -157,6 +157,8 @@ pub struct Log {
     pub requests: OtherRequests,
     /// Objects from before the log for which it has only a DELETE, without a size.
     pub vanished: Vec<u32>,
+    /// Objects that the log replaces after a day or more, without deleting them first.
+    pub overwritten: Vec<u32>,
     /// Objects that the log writes and does not delete, but that a later inventory lacks. In ascending order.
     pub unlisted: Vec<u32>,
     pub first_s: u64,

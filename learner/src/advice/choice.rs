@@ -267,6 +267,9 @@ impl<'a> Chooser<'a, '_> {
         };
         let allowed: Vec<bool> = self.schedules.iter().map(is_allowed).collect();
 
+        // At Azure, an overwrite inherits a colder tier, in which its reads pay retrieval, and fails in the archive.
+        let inherits_tiers = self.provider == Provider::Azure && folder.usage.has_overwrites;
+
         for subject in self.evidence.subjects(&bucket.rules, folder) {
             own.unruled += subject.unruled();
 
@@ -279,7 +282,7 @@ impl<'a> Chooser<'a, '_> {
             for ((gains, schedule), _) in
                 each.filter(|(_, allowed)| **allowed && sizes >= self.sizes_min())
             {
-                let gain = if is_misjudged {
+                let gain = if is_misjudged || inherits_tiers {
                     Worth::BARRED
                 } else {
                     subject.gain((dropped, rest), schedule)

@@ -200,6 +200,9 @@ impl<'a> Survey<'a> {
             let names = &self.log.names;
             usages[self.folders.of(names.bucket_of(object), names.key(object))].vanished += 1;
         }
+        for object in self.log.overwritten.iter().map(|object| self.log.names.of(*object)) {
+            usages[self.folders.of(object.bucket, object.key)].has_overwrites = true;
+        }
         let buckets =
             self.log.names.buckets.iter().zip(&self.folders.roots).zip(&self.present.rules);
         let buckets = buckets.zip(0..).map(|(((name, root), rules), number)| Bucket {

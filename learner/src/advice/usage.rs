@@ -59,6 +59,8 @@ pub struct FolderUsage {
     pub initials: u128,
     /// The number of deleted objects of which neither age nor size is known.
     pub vanished: u64,
+    /// Whether it has any of [`crate::logs::Log::overwritten`].
+    pub has_overwrites: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -157,6 +159,7 @@ impl FolderUsage {
         other.written_s.into_iter().for_each(|written_s| self.add_written(written_s));
         self.initials |= other.initials;
         self.vanished += other.vanished;
+        self.has_overwrites |= other.has_overwrites;
         for (group, usage) in other.groups {
             self.groups.entry(group).or_default().merge(usage);
         }

@@ -84,6 +84,13 @@ impl Advice {
                 self.hot
             ));
         }
+        if self.has_azure_overwrites {
+            warnings.push(
+                "the log overwrites blobs, which keep their tier at Azure unless the upload names one: \
+                 their prefixes get no new transitions"
+                    .to_owned(),
+            );
+        }
         warnings.extend(self.withheld_expiration());
         if self.may_have_autoclass() {
             warnings.push(format!(
@@ -143,6 +150,10 @@ impl Advice {
             (
                 rules.any(|rule| !rule.unpriced.is_empty()),
                 "a current lifecycle rule cannot be priced",
+            ),
+            (
+                self.has_azure_overwrites && self.has_cold_objects,
+                "overwritten blobs may inherit a colder tier, and are priced as hot",
             ),
             (self.lacks_present_rules, "the current lifecycle rules are not known"),
             (

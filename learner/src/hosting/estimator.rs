@@ -70,6 +70,10 @@ impl<'a> Estimator<'a> {
                     "a log of less than {} does not show its retrieval fees",
                     days(days_needed)
                 )),
+                Feature::AgeRule if self.inputs.advice.has_azure_overwrites => Some(
+                    "overwritten blobs would inherit a colder tier, which its estimate omits"
+                        .to_owned(),
+                ),
                 Feature::AgeRule if !self.inputs.advice.can_price_age_rule() => Some(
                     "its estimate may lack large request fees, as a warning explains".to_owned(),
                 ),

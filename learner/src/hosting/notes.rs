@@ -5,6 +5,7 @@ use crate::hosting::option::{self, HostingOption};
 use crate::hosting::outside::OutsideShares;
 use crate::hosting::workload::Workload;
 use crate::logs::versions::buckets::BucketVersions;
+use crate::provider::Provider;
 use crate::text::{days, share, size};
 
 /// The result carries a note if the log covers less than this share of its days.
@@ -59,6 +60,14 @@ fn about_clients(inputs: Inputs<'_>) -> Option<String> {
 pub fn about_options(inputs: Inputs<'_>, options: &[HostingOption]) -> Vec<String> {
     let Inputs { log, advice, assumptions, .. } = inputs;
     let mut notes = Vec::from_iter(about_clients(inputs));
+
+    if advice.rules_provider == Some(Provider::Google) {
+        notes.push(
+            "No amount includes soft delete, which by default bills deleted and replaced objects for \
+             seven more days. Check whether the bucket needs it."
+                .to_owned(),
+        );
+    }
 
     if log.stats.inventory.rows == 0 {
         notes.push(

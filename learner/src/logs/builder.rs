@@ -333,6 +333,7 @@ impl LogBuilder {
         classes.sort_steps();
         let listed_s = classes.listed_s.unwrap_or(classes.written_last_s);
         let mut unlisted = Vec::new();
+        let mut overwritten = Vec::new();
         let mut first_access_s = BTreeMap::new();
         let mut sorted = Lookahead::new(accesses.finish()?)?;
         let mut builder = AccessesBuilder::new(bounds.in_memory_max);
@@ -377,6 +378,7 @@ impl LogBuilder {
                 ranges::fold(&mut accesses);
             }
             builder.add_object(&accesses)?;
+            overwritten.extend(has_late_overwrite(&accesses).then_some(object));
 
             if self.listed_buckets.contains(&bucket) && stored.lacks(object, &accesses, listed_s) {
                 unlisted.push(object);
@@ -415,6 +417,7 @@ impl LogBuilder {
             arrivals: BTreeMap::new(),
             requests,
             vanished,
+            overwritten,
             unlisted,
             first_s,
             last_s,
@@ -525,6 +528,24 @@ fn take_object(
         copies.add(one, accesses);
     }
     Ok(())
+}
+
+/// A version that is replaced within a day is too young for a lifecycle rule, as with a repeated upload.
+fn has_late_overwrite(accesses: &[Access]) -> bool {
+    let mut written_s = None;
+
+    for access in accesses {
+        match access.operation {
+            LoggedOperation::Put if written_s.is_some_and(|at_s| at_s + DAY_S <= access.at_s()) => {
+                return true;
+            }
+            LoggedOperation::Put | LoggedOperation::Listed => written_s = Some(access.at_s()),
+            // A version whose upload is not in the log may have any age.
+            LoggedOperation::Get => written_s = written_s.or(Some(0)),
+            LoggedOperation::Delete => written_s = None,
+        }
+    }
+    false
 }
 
 /// The time that covers two others.

@@ -242,6 +242,14 @@ impl Setup<'_> {
              servers. The source is billed until you delete its data.",
             vec![format!("{command} --cut-over")],
         );
+
+        if Provider::of(book) == Some(Provider::Google) {
+            self.step(
+                "If the notes name lifecycle rules that are not migrated, add their expirations to the \
+                 buckets' rules in the cluster. Otherwise the data grows, and costs more than estimated.",
+                Vec::new(),
+            );
+        }
     }
 }
 

@@ -19,6 +19,7 @@ use crate::options::Options;
 use crate::progress::Progress;
 use crate::report::Report;
 use crate::simulator::simulate;
+use crate::tests::read;
 
 /// For a year, the header of each of 200 files is read every 20 days, which keeps Intelligent-Tiering expensive. A crawl
 /// of 30 days in the last third keeps the cautious rules from moving them.
@@ -331,4 +332,26 @@ fn automatic_tiering_starts_in_the_hot_tier_whatever_the_present_class() {
         assert!(today < hot_today / 4, "{class}");
         assert_eq!(migrated, hot_migrated, "{class}");
     }
+}
+
+#[test]
+fn blobs_that_are_overwritten_at_azure_get_no_transition() {
+    let advice = |book: &str, is_deleted_first: bool| {
+        let mut lines = String::new();
+        for day in 0..360 {
+            let key = format!("tables/{}", day % 120);
+            if is_deleted_first && day >= 120 {
+                lines += &line(day, &key, "DELETE", TB);
+            }
+            lines += &(line(day, &key, "PUT", TB) + &line(day, &key, "GET", TB));
+        }
+
+        let simulation = Simulation::with_rules(books::named(book).unwrap(), read(&lines), "");
+        let hosting = simulation.compare(&Assumptions::default());
+        (simulation.advice.rules.len(), find(&hosting, option::AGE_RULE).objection.is_some())
+    };
+
+    assert_eq!(advice("azure-eastus", false), (0, true));
+    assert_eq!(advice("azure-eastus", true), (1, false));
+    assert_eq!(advice("aws-us-east-1", false), (1, false));
 }
