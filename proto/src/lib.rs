@@ -4,6 +4,7 @@
 #[macro_use]
 pub mod rejection;
 
+pub mod cache_limits;
 pub mod catalog;
 pub mod command;
 pub mod convert;

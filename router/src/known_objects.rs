@@ -14,20 +14,16 @@ use quick_cache::{OptionsBuilder, UnitWeighter};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use vaultaire_proto::BucketId;
+use vaultaire_proto::cache_limits::{BYTES_PER_OBJECT, OBJECTS_MAX, PROTECTED_SHARE};
 use vaultaire_proto::row::source_bucket::SourceBucket;
-use vaultaire_storage::cache::index::PROTECTED_SHARE;
 use vaultaire_storage::cache::piece::Content;
 use vaultaire_storage::cache::{JOIN_WAIT_MAX, ReadCache};
 
 use crate::field_hasher::FieldHasher;
 use crate::known_objects::confirmation::UnconfirmedRanges;
 
-/// One object is remembered for so many bytes of the cache, within these bounds.
-const CACHE_BYTES_PER_OBJECT: u64 = 128 * 1024;
-
+/// So many objects are remembered even for the smallest cache.
 const OBJECTS_MIN: u64 = 16 * 1024;
-
-const OBJECTS_MAX: u64 = 4 * 1024 * 1024;
 
 /// A digest of bucket, key and requested version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -85,7 +81,7 @@ impl Drop for Turn<'_> {
 
 impl KnownObjects {
     pub fn new(cache: Option<&ReadCache>) -> Self {
-        let objects = cache.map_or(0, ReadCache::capacity_bytes) / CACHE_BYTES_PER_OBJECT;
+        let objects = cache.map_or(0, ReadCache::capacity_bytes) / BYTES_PER_OBJECT;
 
         // With the library's default share, a new object would be forgotten long before its bytes are evicted.
         let options = OptionsBuilder::new()

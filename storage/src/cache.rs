@@ -6,7 +6,7 @@
 //! read. Nothing therefore needs invalidation: a deleted object's bytes are never read again, and expire.
 
 pub mod piece;
-pub mod index;
+mod index;
 mod fill;
 pub mod hold;
 mod reader;

@@ -16,6 +16,7 @@ use futures::{FutureExt, StreamExt, TryStreamExt};
 use http::header::{CONTENT_LENGTH, CONTENT_RANGE, IF_MATCH, IF_RANGE, RANGE};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use vaultaire_proto::BucketId;
+use vaultaire_proto::cache_limits::READ_BYTES_MIN;
 use vaultaire_storage::backend::ByteStream;
 use vaultaire_storage::cache::hold::Hold;
 use vaultaire_storage::cache::piece::Content;
@@ -37,9 +38,6 @@ use crate::operation::S3Operation;
 use crate::range::{self, RangeSpec};
 use crate::source_connections::SourceConnection;
 use crate::source_errors;
-
-/// For a shorter read, the revalidation would cost as much as the read itself.
-const READ_BYTES_MIN: u64 = 1024;
 
 const FIRST_BYTE: Range<u64> = 0..1;
 const CHECKSUM_MODE: &str = "x-amz-checksum-mode";

@@ -9,11 +9,9 @@ use std::time::Duration;
 use quick_cache::sync::Cache;
 use quick_cache::{OptionsBuilder, Weighter};
 use tokio::time::Instant;
+use vaultaire_proto::cache_limits::PROTECTED_SHARE;
 
 use super::piece::{BLOCK_BYTES, Piece};
-
-/// The share of the capacity that is not for pieces on probation.
-pub const PROTECTED_SHARE: f64 = 0.8;
 
 /// Each shard has a lock and an equal share of the capacity, so a small level has only one.
 const SHARD_BYTES_MIN: u64 = 256 << 20;

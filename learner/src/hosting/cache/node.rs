@@ -3,20 +3,13 @@
 
 use quick_cache::unsync::{self, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
+use vaultaire_proto::cache_limits::{
+    BYTES_PER_OBJECT, NEW_DATA_PART, OBJECTS_MAX, PROTECTED_SHARE, READ_BYTES_MIN,
+};
 use vaultaire_proto::prices::calendar::DAY_S;
 use xxhash_rust::xxh3::Xxh3DefaultBuilder;
 
 use crate::hosting::cache::{EXPIRY_DAYS, VersionRead};
-
-/// A full node keeps only this part of its cache for data that was read once.
-const NEW_DATA_PART: u64 = 5;
-
-/// A node remembers one object for so many bytes of its cache, up to a maximum. The others are misses.
-const BYTES_PER_OBJECT: u64 = 128 << 10;
-const OBJECTS_MAX: u64 = 4 << 20;
-
-/// A node caches no smaller read.
-const READ_BYTES_MIN: u64 = 1 << 10;
 
 #[derive(Debug)]
 pub struct NodeCache {
@@ -48,10 +41,11 @@ impl NodeCache {
     pub fn new(capacity_bytes: u64) -> Self {
         let options = OptionsBuilder::new()
             .weight_capacity(capacity_bytes)
-            .hot_allocation(1.0 - 1.0 / NEW_DATA_PART as f64)
+            .hot_allocation(PROTECTED_SHARE)
             .build()
             .expect("the capacity is set");
 
+        // The bytes of an object that the node does not remember are of no use.
         let weights = ByWeight { bytes_min: BYTES_PER_OBJECT.max(capacity_bytes / OBJECTS_MAX) };
         let lifecycle = DefaultLifecycle::default();
         let entries = unsync::Cache::with_options(options, weights, Xxh3DefaultBuilder, lifecycle);
