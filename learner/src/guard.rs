@@ -75,6 +75,7 @@ pub fn run<'a>(
 ) -> Result<GuardOutcome<'a>, Error> {
     let mut buckets: BTreeMap<u32, BucketReplay<'a>> = BTreeMap::new();
     let progress = resources.progress;
+    progress.events.store(0, Ordering::Relaxed);
     progress.events_of.store(logs.iter().map(|log| log.events).sum(), Ordering::Relaxed);
     for window in 0..logs.iter().map(EventLog::windows).max().unwrap_or(0) {
         let mut sorter = Sorter::new(resources.events_max);

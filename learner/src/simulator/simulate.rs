@@ -119,8 +119,7 @@ pub fn run_with_forecaster(
         bills_by_policy.insert(guard::NAME.to_owned(), Bill::guarded(&guarded, &log.names)?);
 
         if options.mover == Mover::Provider && events.iter().any(|log| log.has_cold_start) {
-            let resources =
-                GuardResources { events_max: options.events_max, progress: &Progress::default() };
+            let resources = GuardResources { events_max: options.events_max, progress };
             let migrated = simulation.run_guard((&mut events, &budgets), true, resources)?;
             guarded_after_migration = Some(Bill::guarded(&migrated, &log.names)?);
         }
