@@ -39,11 +39,22 @@ pub struct Scenario {
     storage_share: f64,
     /// For these ways of staying, it replaces `storage_share`.
     staying_shares: Vec<(Feature, f64)>,
-    /// Of requests and egress.
-    traffic_share: f64,
+    traffic: TrafficShare,
     /// The text continues "because".
     pub reason: String,
 }
+
+/// The share of the log's traffic that remains.
+#[derive(Clone, Copy, Debug)]
+enum TrafficShare {
+    /// Of requests and egress.
+    All(f64),
+    /// Only of the current provider's egress. Clients inside its network read as before, and pay after a move.
+    Outside(f64),
+}
+
+/// The downloaded bytes, by day since 1970.
+type BytesByDay = BTreeMap<u64, u128>;
 
 /// The sums of one thread.
 #[derive(Clone, Debug)]
@@ -55,10 +66,16 @@ pub struct Trends {
     remaining_byte_seconds: u128,
     /// The same if each recent write recurred every second. A float would depend on the order of the threads.
     recurring_byte_seconds: u128,
-    read_bytes_by_day: BTreeMap<u64, u128>,
+    downloads: BytesByDay,
+    /// Those that the log does not show to be inside the provider's network.
+    outside_downloads: BytesByDay,
 }
 
 impl Scenario {
+    fn of_traffic(traffic: TrafficShare, reason: String) -> Self {
+        Self { storage_share: 1.0, staying_shares: Vec::new(), traffic, reason }
+    }
+
     /// The monthly cost of an option. Its servers cost the same in any case.
     pub fn month_nanousd(&self, option: &HostingOption) -> i128 {
         let costs = option.costs;
@@ -68,7 +85,14 @@ impl Scenario {
 
         let storage_share = own_share.map_or(self.storage_share, |(_, share)| *share);
         let storage = costs.storage_nanousd as f64 * storage_share;
-        let traffic = (costs.requests_nanousd + costs.egress_nanousd) as f64 * self.traffic_share;
+
+        let requests = costs.requests_nanousd as f64;
+        let egress = costs.egress_nanousd as f64;
+        let traffic = match self.traffic {
+            TrafficShare::All(share) => (requests + egress) * share,
+            TrafficShare::Outside(_) if option.leaves_provider() => requests + egress,
+            TrafficShare::Outside(share) => requests + egress * share,
+        };
 
         (storage + traffic) as i128 + costs.servers_nanousd
     }
@@ -86,7 +110,8 @@ impl Trends {
             ranking_s: (f64::from(months) * MONTH_DAYS) as u64 * DAY_S,
             remaining_byte_seconds: 0,
             recurring_byte_seconds: 0,
-            read_bytes_by_day: BTreeMap::new(),
+            downloads: BTreeMap::new(),
+            outside_downloads: BTreeMap::new(),
         }
     }
 
@@ -111,8 +136,13 @@ impl Trends {
         }
 
         for read in &life.reads {
-            *self.read_bytes_by_day.entry(read.at_s / DAY_S).or_default() +=
-                u128::from(read.downloaded_bytes());
+            let day = read.at_s / DAY_S;
+            let bytes = u128::from(read.downloaded_bytes());
+
+            *self.downloads.entry(day).or_default() += bytes;
+            if !read.is_inside {
+                *self.outside_downloads.entry(day).or_default() += bytes;
+            }
         }
     }
 
@@ -121,18 +151,36 @@ impl Trends {
         self.recurring_byte_seconds =
             self.recurring_byte_seconds.saturating_add(other.recurring_byte_seconds);
 
-        for (day, bytes) in &other.read_bytes_by_day {
-            *self.read_bytes_by_day.entry(*day).or_default() += bytes;
+        for (day, bytes) in &other.downloads {
+            *self.downloads.entry(*day).or_default() += bytes;
+        }
+        for (day, bytes) in &other.outside_downloads {
+            *self.outside_downloads.entry(*day).or_default() += bytes;
         }
     }
 
     /// `stored_bytes` is the average of the log. `staying` begins with changing nothing.
     pub fn scenarios(&self, stored_bytes: f64, staying: &[StorageCosts]) -> Vec<Scenario> {
-        let cooled = self.cooled(staying);
-        [self.shrinking(stored_bytes), cooled, self.without_burst(), self.fewer_reads()]
-            .into_iter()
-            .flatten()
-            .collect()
+        let mut scenarios = Vec::from_iter(self.shrinking(stored_bytes));
+        scenarios.extend(self.cooled(staying));
+
+        for (share, reason) in self.read_drops(&self.downloads) {
+            scenarios.push(Scenario::of_traffic(TrafficShare::All(share), reason));
+        }
+
+        // Steady reads inside the provider's network can hide a drop of the egress.
+        if self.outside_downloads != self.downloads {
+            for (share, reason) in self.read_drops(&self.outside_downloads) {
+                let reason = format!("for clients with public addresses, {reason}");
+                scenarios.push(Scenario::of_traffic(TrafficShare::Outside(share), reason));
+            }
+        }
+        scenarios
+    }
+
+    /// The shares of these downloads that may remain, each with its reason.
+    fn read_drops(&self, by_day: &BytesByDay) -> impl Iterator<Item = (f64, String)> {
+        self.without_burst(by_day).into_iter().chain(self.fewer_reads(by_day))
     }
 
     /// The current rules keep the data in much cheaper classes after the log than during it.
@@ -143,13 +191,14 @@ impl Trends {
 
         // All other options store the same versions, which are fewer with `--keep-versions`.
         let bytes_share = staying.last()?.bytes_share;
-        let read_share = self.read_share_of_last(LAST_DAYS.min(self.window.days()));
+        let read_share =
+            self.read_share_of_last(&self.downloads, LAST_DAYS.min(self.window.days()));
 
         Some(Scenario {
             storage_share: bytes_share,
             staying_shares: staying.iter().map(|costs| (costs.feature, share(costs))).collect(),
             // Owners move data to colder classes once it is read less.
-            traffic_share: read_share.min(price_share),
+            traffic: TrafficShare::All(read_share.min(price_share)),
             reason: format!(
                 "without any change, colder classes lower the price of storage by {:.0} % in the next year",
                 (1.0 - price_share) * 100.0
@@ -167,7 +216,7 @@ impl Trends {
         (share < NOTABLE_SHARE).then(|| Scenario {
             storage_share: share,
             staying_shares: Vec::new(),
-            traffic_share: share,
+            traffic: TrafficShare::All(share),
             reason: format!(
                 "the stored data will fall from {} to an average of {} if writes continue as in the last {}",
                 size(stored_bytes as i128),
@@ -178,54 +227,48 @@ impl Trends {
     }
 
     /// Reads continue at the rate of the recent part of the log, which is much lower than its average.
-    fn fewer_reads(&self) -> Option<Scenario> {
+    fn fewer_reads(&self, by_day: &BytesByDay) -> Option<(f64, String)> {
         let from_day = self.recent_from_s / DAY_S;
         let recent_days = (self.window.until_s / DAY_S).saturating_sub(from_day);
-        let share = self.read_share_of_last(recent_days);
+        let share = self.read_share_of_last(by_day, recent_days);
 
-        (share < NOTABLE_SHARE).then(|| Scenario {
-            storage_share: 1.0,
-            staying_shares: Vec::new(),
-            traffic_share: share,
-            reason: format!(
+        (share < NOTABLE_SHARE).then(|| {
+            let reason = format!(
                 "reads have fallen to {:.0} % of the log's average in its last {}",
                 share * 100.0,
                 days(recent_days)
-            ),
+            );
+            (share, reason)
         })
     }
 
     /// The rate of reads in the last days, as a share of the average. It is 1 for a log without reads.
-    fn read_share_of_last(&self, last_days: u64) -> f64 {
+    fn read_share_of_last(&self, by_day: &BytesByDay, last_days: u64) -> f64 {
         let from_day = (self.window.until_s / DAY_S).saturating_sub(last_days);
-        let last_bytes: u128 =
-            self.read_bytes_by_day.range(from_day..).map(|(_, bytes)| bytes).sum();
-        let all_bytes: u128 = self.read_bytes_by_day.values().sum();
+        let last_bytes: u128 = by_day.range(from_day..).map(|(_, bytes)| bytes).sum();
+        let all_bytes: u128 = by_day.values().sum();
         let usual_bytes = all_bytes as f64 * last_days as f64 / self.window.days() as f64;
 
         if usual_bytes > 0.0 { last_bytes as f64 / usual_bytes } else { 1.0 }
     }
 
     /// Most bytes were read within a few days, as in a restore, and that does not recur.
-    fn without_burst(&self) -> Option<Scenario> {
+    fn without_burst(&self, by_day: &BytesByDay) -> Option<(f64, String)> {
         let burst_days = (self.window.days() / 4).min(BURST_DAYS_MAX);
-        let by_day = &self.read_bytes_by_day;
         let from_day =
             |day: &u64| by_day.range(*day..day + burst_days).map(|(_, bytes)| bytes).sum::<u128>();
 
         let all_bytes: u128 = by_day.values().sum();
         let burst_bytes = by_day.keys().map(from_day).max()?;
 
-        (burst_bytes * 2 > all_bytes).then(|| Scenario {
-            storage_share: 1.0,
-            staying_shares: Vec::new(),
-            traffic_share: 1.0 - burst_bytes as f64 / all_bytes as f64,
-            reason: format!(
+        (burst_bytes * 2 > all_bytes).then(|| {
+            let reason = format!(
                 "{} of the {} that the log reads fall within {}, and only a longer log can show whether that recurs",
                 size(burst_bytes.cast_signed()),
                 size(all_bytes.cast_signed()),
                 days(burst_days)
-            ),
+            );
+            (1.0 - burst_bytes as f64 / all_bytes as f64, reason)
         })
     }
 }

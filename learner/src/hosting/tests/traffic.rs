@@ -143,6 +143,25 @@ fn readers_inside_do_not_fill_the_cache() {
 }
 
 #[test]
+fn steady_readers_inside_do_not_hide_a_burst_of_egress() {
+    let compare = |outside_days: &[u64]| {
+        let download = |day, client: &str| Format::ServerLog.line(day, Request::Download, client);
+        let inside = (1..=30).map(|day| download(day, PRIVATE));
+        let public = outside_days.iter().map(|day| download(*day, PUBLIC));
+
+        let log = read_text(&String::from_iter(inside.chain(public)));
+        let hosting = Simulation::with_rules(books::builtin(), log, "").compare(&outside());
+        find(&hosting, "cloudflare-r2").uncertainties.concat()
+    };
+
+    let recurring = compare(&[1, 5, 9, 13, 17, 21, 25]);
+    assert!(!recurring.contains("whether that recurs"), "{recurring}");
+
+    let burst = compare(&[11, 12, 13, 14, 15, 16, 17]);
+    assert!(burst.contains("for clients with public addresses, 700"), "{burst}");
+}
+
+#[test]
 fn downloads_by_cloudfront_pay_no_egress() {
     let lines = (1..=30).map(|day| Format::ServerLog.line(day, Request::Download, PUBLIC));
     let text = String::from_iter(lines);
