@@ -31,6 +31,10 @@ const RULES_PATH: &str = "rules.json";
 pub const PRESENT_PATH: &str = "present.json";
 const REFETCHED_PATH: &str = "refetched.json";
 
+/// A log shows only the overwrites within its period.
+pub const AZURE_OVERWRITES: &str = "Do not apply transitions to blobs that are ever overwritten: the new data \
+    keeps the colder tier and pays its retrieval fees, and an archived blob refuses the upload.";
+
 /// A price book without egress fees.
 const FREE_EGRESS_BOOK: &str = "cloudflare-r2";
 
@@ -155,6 +159,9 @@ impl Writer<'_> {
         if advice.logged.is_none() {
             details += " An inventory shows no deletions: for objects that your programs delete or \
                         replace within months, the saving may be none. Pass a log with --log.";
+        }
+        if self.provider == Provider::Azure && !advice.rules.is_empty() {
+            details += &format!(" {AZURE_OVERWRITES}");
         }
         if !advice.rules.is_empty() && !advice.dropped_rules.is_empty() {
             details += &format!(" The moves of {} end.", advice.dropped_rules.join(", "));

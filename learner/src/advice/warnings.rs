@@ -87,7 +87,8 @@ impl Advice {
         if self.has_azure_overwrites {
             warnings.push(
                 "the log overwrites blobs, which keep their tier at Azure unless the upload names one: \
-                 their prefixes get no new transitions"
+                 their prefixes get no new transitions; to move them safely, let their writers name the hot \
+                 tier, and do not use the archive"
                     .to_owned(),
             );
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::slice;
 
+use crate::advice::actions::AZURE_OVERWRITES;
 use crate::hosting::option::{Feature, HostingOption};
 use crate::hosting::setup::Setup;
 use crate::hosting::{Inputs, features, providers};
@@ -171,6 +172,10 @@ impl Setup<'_> {
                  again, and repeat the simulation with a new --setup directory.",
                 Vec::new(),
             );
+        }
+
+        if provider == Provider::Azure && !change.rules.is_empty() {
+            self.step(AZURE_OVERWRITES, Vec::new());
         }
 
         // Azure has one configuration for all containers.

@@ -348,6 +348,15 @@ fn blobs_that_are_overwritten_at_azure_get_no_transition() {
 
         let simulation = Simulation::with_rules(books::named(book).unwrap(), read(&lines), "");
         let hosting = simulation.compare(&Assumptions::default());
+
+        if book == "azure-eastus" && is_deleted_first {
+            let files = simulation.setup(&Assumptions::default(), option::LIFECYCLE_RULES);
+            let details = &simulation.advice.actions[0].details;
+
+            for text in [details, &files[setup::STEPS_FILE]] {
+                assert!(text.contains("Do not apply transitions"), "{text}");
+            }
+        }
         (simulation.advice.rules.len(), find(&hosting, option::AGE_RULE).objection.is_some())
     };
 
