@@ -130,6 +130,22 @@ def changed_date(case):
     eventually(lambda: "old/00000" in keys(there), "a refill")
 
 
+def rule_before_contact(case):
+    """Another site's objects are queued for a service from the moment of the rule, before any request reaches it."""
+    eu, us = joined(case, "eu", "us")
+    there = case.region("there")
+    there.make_versioned()
+    set_remote(eu, Gateway(case, there))
+    eu.cli("remote", "pause", "far")
+    replicate(eu)
+
+    put(us, "ledger", b"x")
+    eventually(lambda: keys(eu) == ["ledger"], "the replica at the other site")
+    eu.cli("remote", "resume", "far")
+
+    eventually(lambda: keys(there) == ["ledger"], "the replica at the service")
+
+
 def rule_at_one_site(case):
     """A site's rule for a service also sends the changes of another site's objects, and no client can delete it."""
     eu, us = joined(case, "eu", "us")

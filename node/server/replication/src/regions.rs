@@ -62,6 +62,8 @@ pub struct ReplicationContext {
     pub ca_file: Option<PathBuf>,
     /// `replication.require_remote`.
     pub requires_remote: bool,
+    /// `gc.brake_percent`.
+    pub guard_percent: u32,
     /// Ends long streams when the node stops.
     pub stop: CancellationToken,
 }

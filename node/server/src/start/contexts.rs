@@ -427,6 +427,7 @@ impl NodeParts<'_> {
             failback: Arc::clone(self.failback),
             ca_file: self.announcement.ca_file.clone(),
             requires_remote: self.settings.replication_requires_remote,
+            guard_percent: self.settings.garbage.guard_percent,
             stop: self.stop.clone(),
         })
     }

@@ -9,7 +9,7 @@ use crate::state::context::Context;
 use crate::state::{key, rows};
 use crate::tables::{Reader, Tables, prefix_end};
 
-/// Whether a remote is known to be a plain S3 service. Nothing is sent before the first contact tells that.
+/// Whether a remote is known to be a plain S3 service. That is recorded before a rule names the remote.
 pub(crate) fn is_foreign(reader: &dyn Reader, remote: &str) -> bool {
     rows::get::<Contact>(reader, &key::contact(remote)).is_some_and(|contact| contact.is_foreign)
 }

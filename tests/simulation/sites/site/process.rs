@@ -107,6 +107,7 @@ impl Process {
             health,
             ca_file: None,
             requires_remote: false,
+            guard_percent: data.garbage.guard_percent,
             stop: over.clone(),
         });
         sites.attach(&replication);

@@ -8,9 +8,12 @@ use tokio::time::timeout;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::replication::ReplicasSent;
+use vaultaire_proto::level::FOREIGN_CONTACT_LEVEL;
 use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::link::Contact;
 use vaultaire_proto::row::replication::{Remote, ReplicationRule};
-use vaultaire_proto::{Catalog, Consistency};
+use vaultaire_proto::{Catalog, Consistency, Operation};
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::error::code::Code;
 use vaultaire_router::ops::bucket_replication::as_s3_shows;
@@ -18,6 +21,8 @@ use vaultaire_runtime::grpc::names::is_plain;
 use vaultaire_runtime::{admin, providers};
 use vaultaire_storage::provider::Support;
 use vaultaire_storage::region::foreign::ForeignStore;
+
+use crate::regions::ReplicationContext;
 
 const FRESH: Consistency = Consistency::Linearizable;
 const REGION_LEN_MAX: usize = 64;
@@ -69,6 +74,30 @@ pub async fn try_rule(
     }
 
     Ok(providers::of_target(&known, remote))
+}
+
+/// Records in every shard whether a remote is a foreign store. Call this before setting a rule: a shard queues the
+/// replicas from other regions only for a foreign store, and its first contact comes later, or never while paused.
+pub async fn register(ctx: &ReplicationContext, remote: &Remote) -> Result<(), Error> {
+    let catalog = ctx.proposer.catalog();
+    let is_foreign = remote.foreign_region.is_some() && catalog.supports(FOREIGN_CONTACT_LEVEL);
+
+    for shard in ctx.proposer.shards() {
+        let links = queries::links(catalog, FRESH, shard, None).await?;
+        if links.contact(&remote.name).is_some_and(|contact| contact.is_foreign) == is_foreign {
+            continue;
+        }
+
+        let contact = Contact {
+            remote: remote.name.clone(),
+            guard_percent: ctx.guard_percent,
+            is_foreign,
+            ..Contact::default()
+        };
+        let record = Operation::ReplicasSent(ReplicasSent { contact, links: Vec::new() });
+        ctx.proposer.commit_accepted(&remote.name, shard, record).await?;
+    }
+    Ok(())
 }
 
 /// Validates a remote's settings. It cannot change between a cluster and a foreign store, or tenants' existing rules

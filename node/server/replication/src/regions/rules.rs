@@ -222,6 +222,7 @@ async fn replicate(
 
     let is_changed = new != former;
     if is_changed {
+        regions::foreign::register(ctx, &remote).await?;
         buckets::change(&ctx.control, &bucket, BucketChange::Replication(new)).await?;
     }
     if request.restore_removed || request.existing && !is_changed {
