@@ -52,8 +52,8 @@ fn planned_tier(view: ObjectView<'_>) -> usize {
     planned(view, &allowed(view)).map_or(view.tier, |plan| plan.tier)
 }
 
-/// None: there is no forecast, or the object is in the hot tier and no other stores it for less, as
-/// with very small objects. Then it stays where it is.
+/// None: the object stays where it is. There is no forecast, the move lacks evidence, or the object is in the hot tier
+/// and no other stores it for less, as with very small objects.
 pub fn planned(view: ObjectView<'_>, allowed: &[usize]) -> Option<Plan> {
     let hot = view.card(view.prices.book.hot).storage();
     let cheapest = |phases: &[Phase]| phases.iter().map(|phase| phase.storage).min();
@@ -61,7 +61,18 @@ pub fn planned(view: ObjectView<'_>, allowed: &[usize]) -> Option<Plan> {
     if is_hot && allowed.iter().all(|tier| cheapest(&view.card(*tier).phases) >= Some(hot)) {
         return None;
     }
-    situation(view, allowed).map(|situation| plan(&situation))
+
+    let planned = plan(&situation(view, allowed)?);
+    (!is_unfounded_promotion(view, planned.tier)).then_some(planned)
+}
+
+/// Whether a move raises the storage price of an object that was never read in its current tier. The risk budget does
+/// not limit such a move, and waiting for the first read costs only the fees of that read.
+fn is_unfounded_promotion(view: ObjectView<'_>, to: usize) -> bool {
+    let was_read = view.at_s - view.idle_s > view.entered_s;
+    let is_dearer = view.card(to).storage() > view.card(view.tier).storage();
+
+    !view.is_new && is_dearer && !was_read
 }
 
 /// The tiers that the object may use. An index object is needed to find others, so it never goes
@@ -113,8 +124,8 @@ mod tests {
     use crate::policies::policy::ReadTotals;
     use crate::pricing::Prices;
 
-    /// The tier for an object in `class` that is read 50 times a day.
-    fn decision(book: &Book, class: &str, size_bytes: u64) -> usize {
+    /// The tier for an object that moved to `class` 19 days ago, and is forecast to be read 50 times a day.
+    fn decision(book: &Book, class: &str, size_bytes: u64, idle_days: u64) -> usize {
         let tier = book.tier(class).unwrap();
         let ticks = history::ticks(book, Window { from_s: 0, until_s: 400 * DAY_S });
         let cards = book.cards(size_bytes);
@@ -139,7 +150,7 @@ mod tests {
             entered_s: DAY_S,
             bound_until_s: DAY_S + cards[tier].min_duration_s,
             readable_until_s: 0,
-            idle_s: 0,
+            idle_s: idle_days * DAY_S,
             reads_there: ReadTotals::default(),
             forecast: Some(&forecast),
         })
@@ -149,9 +160,23 @@ mod tests {
     fn an_object_returns_to_a_hot_tier_that_is_also_the_cheapest() {
         let mut book = books::builtin();
         let hot = book.hot;
-        assert_eq!(decision(&book, "GLACIER_IR", 10_000), hot, "below the minimum billable size");
+        assert_eq!(
+            decision(&book, "GLACIER_IR", 10_000, 0),
+            hot,
+            "below the minimum billable size"
+        );
 
         book.tiers[hot].storage = NanoUsd(5_200_000);
-        assert_eq!(decision(&book, "STANDARD_IA", 1 << 20), hot, "on own disks");
+        assert_eq!(decision(&book, "STANDARD_IA", 1 << 20, 0), hot, "on own disks");
+    }
+
+    #[test]
+    fn an_object_moves_to_dearer_storage_only_after_a_read_in_its_tier() {
+        let book = books::builtin();
+        let cold = book.tier("GLACIER_IR").unwrap();
+
+        assert_eq!(decision(&book, "GLACIER_IR", 1 << 30, 18), book.hot);
+        assert_eq!(decision(&book, "GLACIER_IR", 1 << 30, 19), cold);
+        assert_eq!(decision(&book, "GLACIER_IR", 10_000, 19), book.hot, "cheaper storage there");
     }
 }
