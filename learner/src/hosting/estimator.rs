@@ -330,6 +330,11 @@ impl<'a> Estimator<'a> {
             let mut costs = self.at_destination(destination, &split.cloud);
             costs.requests_nanousd += amount(self.other_requests(book));
 
+            let soft_deleted_bytes =
+                self.kept_bytes(self.workload.deleted_bytes, providers::soft_delete_days(book));
+            costs.storage_nanousd +=
+                amount(rent(book, destination.class().storage, soft_deleted_bytes));
+
             // rclone's copies are new objects, which expire later than their originals.
             let byte_months =
                 self.workload.remaining.restarted_byte_seconds as f64 / (MONTH_DAYS * DAY_S as f64);
@@ -496,8 +501,13 @@ impl<'a> Estimator<'a> {
 
     /// The average that a cluster keeps for its backups, if it deletes these bytes during the period.
     fn retained_bytes(&self, deleted_bytes: u128) -> f64 {
+        self.kept_bytes(deleted_bytes, self.inputs.assumptions.backup_days)
+    }
+
+    /// The average that remains stored if these bytes are deleted during the period, and kept for some more days.
+    fn kept_bytes(&self, deleted_bytes: u128, days: u32) -> f64 {
         let deleted_per_day = deleted_bytes as f64 / self.workload.spans.request_days;
-        deleted_per_day * f64::from(self.inputs.assumptions.backup_days)
+        deleted_per_day * f64::from(days)
     }
 
     fn capacity_bytes(&self) -> f64 {

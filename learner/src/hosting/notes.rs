@@ -63,8 +63,8 @@ pub fn about_options(inputs: Inputs<'_>, options: &[HostingOption]) -> Vec<Strin
 
     if advice.rules_provider == Some(Provider::Google) {
         notes.push(
-            "No amount includes soft delete, which by default bills deleted and replaced objects for \
-             seven more days. Check whether the bucket needs it."
+            "The amounts at Google omit soft delete, which by default bills deleted and replaced objects \
+             for seven more days. Check whether the bucket needs it."
                 .to_owned(),
         );
     }

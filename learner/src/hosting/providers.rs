@@ -73,10 +73,19 @@ pub fn retention_advice(book: &Book) -> Option<&'static str> {
              for a versioned bucket, the days to keep prior versions.",
         ),
         "Cloudflare R2" => Some("R2 has no versioning, so replaced and deleted objects cannot be recovered there."),
-        _ => matches!(Provider::of(book), Some(Provider::Azure | Provider::Google)).then_some(
+        _ => (soft_delete_days(book) > 0).then_some(
             "Soft delete may be enabled by default, and then bills replaced and deleted objects for its \
-             retention time. The estimate does not include that.",
+             retention time. The estimate includes the default of seven days.",
         ),
+    }
+}
+
+/// How long a new bucket may keep and bill deleted objects by default: always at Google, and at Azure if the account is
+/// created in the portal.
+pub fn soft_delete_days(book: &Book) -> u32 {
+    match Provider::of(book) {
+        Some(Provider::Azure | Provider::Google) => 7,
+        Some(Provider::Amazon) | None => 0,
     }
 }
 

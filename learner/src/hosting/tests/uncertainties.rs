@@ -113,6 +113,19 @@ fn the_steps_of_a_move_say_what_the_destination_keeps() {
 }
 
 #[test]
+fn a_move_to_a_provider_with_soft_delete_pays_for_replaced_objects() {
+    let storage = |lines: &str, name: &str| {
+        find(&Simulation::new(lines).compare(&outside()), name).costs.storage_nanousd as f64
+    };
+    let replaced_daily = String::from_iter((0..=200).map(|day| line(day, "data", "PUT", TB)));
+
+    for (name, times) in [("gcs-us-central1", 8.0), ("azure-eastus", 8.0), ("cloudflare-r2", 1.0)] {
+        let found = storage(&replaced_daily, name) / storage(&unread(TB, 200), name);
+        assert!((found / times - 1.0).abs() < 0.02, "{name}: {found}");
+    }
+}
+
+#[test]
 fn the_expirations_of_another_s3_store_are_priced() {
     let month = |rules: &str| {
         let book = books::named("self-hosted").unwrap();
