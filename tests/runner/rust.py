@@ -13,6 +13,9 @@ from runner.session import CORES, Session
 
 TEST_TIMEOUT_S = 4800
 
+# The `threads-required` of an ordinary test in the profiles of `.config/nextest.toml`, where that is not 1.
+SLOTS_PER_TEST = {"end-to-end": 3}
+
 # The variables through which end-to-end tests find third-party stores.
 STORES = {
     "clients-python": "VAULTAIRE_MOTO_PYTHON",
@@ -62,7 +65,7 @@ def _run_nextest(session: Session, queue: Queue) -> tuple[int, list[report.Entry
     options = [
         f"--profile={queue.profile}",
         f"--tool-config-file=run:{config}",
-        f"--test-threads={queue.threads}",
+        f"--test-threads={queue.threads * SLOTS_PER_TEST.get(queue.profile, 1)}",
         f"--success-output={'immediate' if queue.show_output else 'never'}",
         "--show-progress=none",
         "--cargo-quiet",
