@@ -115,7 +115,7 @@ impl Hosting {
         };
 
         let mut options = estimator.provider_features(days_needed);
-        judge.count_growth(&options, workload.growth.bytes_per_month(workload.window));
+        judge.count_growth(&options, workload.growth.bytes_per_month(workload.window), is_short);
         let staying = judge.best_provider_feature(&options);
         let cache = estimator.cache(staying)?;
         judge.count_cache(&cache, staying);

@@ -60,10 +60,18 @@ impl<'a> Estimator<'a> {
     pub fn provider_features(&self, days_needed: u64) -> Vec<HostingOption> {
         let book = self.inputs.book;
         let unchanged = self.workload.features[0];
+        let months = i128::from(self.inputs.assumptions.months);
 
         let options = self.workload.features.iter().map(|found| {
             let (name, description) = self.describe(found.feature);
-            let costs = self.at_current_provider(found.bill);
+
+            // The backlog is paid once, so the length of the log must not decide its weight.
+            let backlog = (found.backlog_nanousd - unchanged.backlog_nanousd).max(0);
+            let logged = (found.logged_backlog_nanousd - unchanged.logged_backlog_nanousd).max(0);
+            let spreading_gain = amount(self.monthly(logged as f64)) - backlog / months;
+
+            let mut costs = self.at_current_provider(found.bill);
+            costs.requests_nanousd -= spreading_gain;
 
             let objection = match found.feature {
                 Feature::AgeRule if self.workload.days < days_needed => Some(format!(
@@ -90,6 +98,8 @@ impl<'a> Estimator<'a> {
 
             HostingOption {
                 objection,
+                transition_fee_nanousd: backlog,
+                spreading_gain_nanousd: spreading_gain,
                 growth_month_nanousd: amount(rent(book, found.growth_price, self.growth_bytes())),
                 noncurrent_saving_nanousd: unchanged.noncurrent_month_nanousd
                     - found.noncurrent_month_nanousd,
@@ -282,6 +292,8 @@ impl<'a> Estimator<'a> {
             };
             HostingOption {
                 uncertainties: uncertainties.clone(),
+                transition_fee_nanousd: base.transition_fee_nanousd,
+                growth_month_nanousd: base.growth_month_nanousd,
                 ..HostingOption::new(option::CACHE, description, kind, costs)
             }
         });

@@ -7,6 +7,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::bill::stored::Replayed;
 use crate::hosting::charges::MONTH_DAYS;
+use crate::hosting::next_year::IN_USE_S;
 use crate::lifecycle::descent;
 use crate::objects::history::{Life, TierStep, Window};
 
@@ -70,18 +71,20 @@ impl Horizon {
     }
 
     /// The size of a lasting version times its average storage price at those ages. `due` has its transitions.
-    ///
-    /// Intelligent-Tiering counts at its highest price, since the rest depends on later reads.
     pub fn weighted_price(&self, book: &Book, life: &Life, due: Vec<TierStep>) -> u128 {
-        let first_tier = life.present.unwrap_or(book.hot);
-        let mut price = book.tiers[first_tier].storage.0 as f64;
+        let first = TierStep { at_s: life.created_s, tier: life.present.unwrap_or(book.hot) };
+        let mut price = book.tiers[first.tier].storage.0 as f64;
         let mut average = price;
 
-        for step in descent(book, first_tier, due.into_iter()) {
-            let age_s = step.at_s.saturating_sub(life.created_s) as f64;
+        let steps = descent(book, first.tier, due.into_iter());
+        let transitions = steps.iter().map(|step| (step.at_s, book.tiers[step.tier].storage));
+        let last = steps.last().copied().unwrap_or(first);
+
+        for (at_s, next_price) in transitions.chain(idle_prices(book, life, last)) {
+            let age_s = at_s.saturating_sub(life.created_s) as f64;
             let later =
                 ((self.oldest_s - age_s) / (self.oldest_s - self.youngest_s)).clamp(0.0, 1.0);
-            let next_price = book.tiers[step.tier].storage.0 as f64;
+            let next_price = next_price.0 as f64;
 
             // An age is reached by ever less of the data, and for an ever shorter time.
             average -= (price - next_price) * later * later;
@@ -89,6 +92,21 @@ impl Horizon {
         }
         average.round() as u128 * u128::from(life.size_bytes)
     }
+}
+
+/// When a tier such as Intelligent-Tiering lowers its price after `entered`, and to which. A version that the log reads
+/// when it is no longer new stays at the highest price.
+fn idle_prices(book: &Book, life: &Life, entered: TierStep) -> Vec<(u64, NanoUsd)> {
+    let Some(native) = &book.tiers[entered.tier].native else { return Vec::new() };
+
+    let last_read_s = life.reads.last().map_or(0, |read| read.at_s);
+    if last_read_s >= life.created_s + IN_USE_S || life.size_bytes < native.bytes_min {
+        return Vec::new();
+    }
+
+    let idle_since_s = entered.at_s.max(last_read_s);
+    let steps = native.steps.iter();
+    steps.map(|step| (idle_since_s + u64::from(step.idle_days) * DAY_S, step.storage)).collect()
 }
 
 pub fn is_lasting(version: &Replayed) -> bool {

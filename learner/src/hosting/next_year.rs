@@ -12,13 +12,14 @@ use crate::hosting::quantities::byte_seconds;
 use crate::hosting::scenarios::recent_from_s;
 use crate::lifecycle::{Lifecycle, steps_from_start};
 use crate::objects::history::{self, Life, Read, TierStep, Window};
+use crate::objects::points::end_of_day;
 use crate::pricing::{Mover, Prices, Total, charge_moves};
 use crate::report::per_month;
 
 const DAYS: u64 = 365;
 
 /// An object that was read at this age, and within this time, is taken to be read at this interval.
-const IN_USE_S: u64 = 30 * DAY_S;
+pub const IN_USE_S: u64 = 30 * DAY_S;
 
 pub struct NextYear<'a> {
     book: &'a Book,
@@ -41,6 +42,8 @@ pub struct YearSums {
 #[derive(Clone, Copy, Debug, Default)]
 struct Usage {
     cost: ExactAmount,
+    /// The part of the cost that [`backlog_fee`] gives.
+    backlog: ExactAmount,
     byte_seconds: u128,
 }
 
@@ -50,6 +53,8 @@ pub struct YearAverages {
     pub month_nanousd: f64,
     pub noncurrent_month_nanousd: i128,
     pub stored_bytes: f64,
+    /// Not an average: the fees of the transitions that are due as soon as the rules take effect.
+    pub backlog_nanousd: i128,
 }
 
 impl<'a> NextYear<'a> {
@@ -120,6 +125,7 @@ impl<'a> NextYear<'a> {
             month_nanousd: remaining + recent * repetitions,
             noncurrent_month_nanousd: per_month(rounded(sums.noncurrent)?, DAYS),
             stored_bytes: byte_seconds / year_s,
+            backlog_nanousd: rounded(sums.remaining.backlog)?,
         })
     }
 
@@ -171,14 +177,22 @@ impl<'a> NextYear<'a> {
 
         let prices =
             Prices { book: self.book, ticks: &self.ticks, cards, egress_byte: ExactAmount::ZERO };
+        let backlog = backlog_fee(&life, &steps, cards);
         let mut total = Total { ticks: &self.ticks, amount: ExactAmount::ZERO };
         charge_moves(Mover::Provider, prices, &life, &steps.into(), &mut total);
 
         Usage {
             cost: total.amount,
+            backlog,
             byte_seconds: byte_seconds(life.size_bytes, life.from_s, life.until_s),
         }
     }
+}
+
+/// The fee of the transition that an existing version makes at once if rules take effect at the start of `life`.
+pub fn backlog_fee(life: &Life, steps: &[TierStep], cards: &[ObjectPrices]) -> ExactAmount {
+    let at_once = steps.iter().find(|step| !life.is_new && step.at_s == end_of_day(life.from_s));
+    at_once.map_or(ExactAmount::ZERO, |step| cards[step.tier].transition)
 }
 
 impl YearSums {
@@ -192,6 +206,7 @@ impl YearSums {
 impl Usage {
     fn add(&mut self, other: Self) {
         self.cost += other.cost;
+        self.backlog += other.backlog;
         self.byte_seconds += other.byte_seconds;
     }
 }

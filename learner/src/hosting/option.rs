@@ -5,6 +5,10 @@ use vaultaire_proto::prices::{Book, Tier};
 
 use crate::advice::actions::SAVING_MIN_NANOUSD;
 use crate::lifecycle;
+use crate::text::dollars;
+
+/// Growth is mentioned if it adds at least this part to the monthly cost.
+const GROWTH_PART: i128 = 10;
 
 pub const STAY: &str = "stay";
 pub const LIFECYCLE_RULES: &str = "lifecycle-rules";
@@ -45,6 +49,12 @@ pub struct HostingOption {
     pub payback_against_staying_months: Option<i128>,
     /// The cost over the months of the ranking, with the exit fee.
     pub ranked_cost_nanousd: i128,
+    /// The fees of the transitions that are due as soon as its rules take effect. The monthly cost includes them, spread
+    /// over the months of the ranking.
+    pub transition_fee_nanousd: i128,
+    /// What that spreading has taken off the average month of the log.
+    #[serde(skip)]
+    pub spreading_gain_nanousd: i128,
     /// From 1, by that cost. Options with an objection come last.
     pub rank: usize,
     /// What an average month of the ranking costs in addition if the data keeps growing as in the log.
@@ -150,6 +160,8 @@ impl HostingOption {
             payback_months: None,
             payback_against_staying_months: None,
             ranked_cost_nanousd: 0,
+            transition_fee_nanousd: 0,
+            spreading_gain_nanousd: 0,
             rank: 0,
             growth_month_nanousd: 0,
             noncurrent_saving_nanousd: 0,
@@ -183,6 +195,26 @@ impl HostingOption {
     /// The same if the data keeps growing as in the log.
     pub(super) fn growing_total_nanousd(&self, months: u32) -> i128 {
         self.total_nanousd(months) + self.growth_month_nanousd * i128::from(months)
+    }
+
+    /// Sentences about the costs that the average month of the log does not show.
+    pub(super) fn later_costs_in_words(&self, months: u32) -> Vec<String> {
+        let mut sentences = Vec::new();
+
+        if self.transition_fee_nanousd >= SAVING_MIN_NANOUSD {
+            sentences.push(format!(
+                "Existing objects cost {} in transition fees at once, which the monthly amounts spread over {months} months.",
+                dollars(self.transition_fee_nanousd)
+            ));
+        }
+        if self.growth_month_nanousd >= (self.month_nanousd / GROWTH_PART).max(SAVING_MIN_NANOUSD) {
+            sentences.push(format!(
+                "If the data continues to grow as in the log, it costs an average of about {} a month over {months} months, instead of {}.",
+                dollars(self.month_nanousd + self.growth_month_nanousd),
+                dollars(self.month_nanousd)
+            ));
+        }
+        sentences
     }
 
     /// Compared with the cheapest way of staying.

@@ -73,12 +73,15 @@ impl Setup<'_> {
             "Follow the steps one at a time, in this directory. Do not run this file as a script."
         };
         let mut text = comment(&format!(
-            "{}: {}. Estimated cost: {} a month, and {} once. {guidance}",
+            "{}: {}. Estimated cost: {} a month for the average of the log, and {} once. {guidance}",
             option.name,
             option.description,
             dollars(option.month_nanousd),
-            dollars(option.costs.exit_fee_nanousd)
+            dollars(option.costs.exit_fee_nanousd + option.transition_fee_nanousd)
         ));
+
+        let later_costs = option.later_costs_in_words(self.inputs.assumptions.months);
+        text.extend(later_costs.iter().map(|sentence| comment(sentence)));
 
         let uncertainty =
             uncertainty_in_words(&option.uncertainties).filter(|_| !self.steps.is_empty());

@@ -42,14 +42,26 @@ pub struct GrowingStay {
 
 impl Judge<'_> {
     /// Growth adds old data, which the provider's colder classes may store for less than another place.
-    pub fn count_growth(&mut self, staying: &[HostingOption], bytes_per_month: f64) {
-        let months = self.assumptions.months;
-        let eligible = staying.iter().filter(|option| option.objection.is_none());
-        let cheapest = eligible.min_by_key(|option| option.growing_total_nanousd(months));
+    ///
+    /// A log that `is_short` does not disprove an option with an objection, so a move has to beat those too.
+    pub fn count_growth(
+        &mut self,
+        staying: &[HostingOption],
+        bytes_per_month: f64,
+        is_short: bool,
+    ) {
+        let total = |option: &HostingOption| {
+            let floor = self.staying_floor_nanousd.unwrap_or(option.month_nanousd);
+            let month = option.month_nanousd.min(floor) + option.growth_month_nanousd;
+            month * i128::from(self.assumptions.months)
+        };
+
+        let eligible = staying.iter().filter(|option| is_short || option.objection.is_none());
+        let cheapest = eligible.min_by_key(|option| total(option));
 
         self.growing = cheapest.filter(|_| bytes_per_month > 0.0).map(|option| GrowingStay {
             name: option.name.clone(),
-            total_nanousd: option.growing_total_nanousd(months),
+            total_nanousd: total(option),
             bytes_per_month,
         });
     }
@@ -130,7 +142,8 @@ impl Judge<'_> {
 
     /// The forecast of the recommended rules, less what they lose in the log on noncurrent versions, which it omits.
     fn forecast_saving(&self, rules: &HostingOption, stay: &HostingOption) -> i128 {
-        let on_all_versions = stay.month_nanousd - rules.month_nanousd;
+        let on_all_versions =
+            stay.month_nanousd - rules.month_nanousd - rules.spreading_gain_nanousd;
         let logged = self.advice.logged.as_ref();
         let on_current =
             logged.map_or(0, |logged| per_month(logged.rules_saving_nanousd, logged.days()));
@@ -185,6 +198,7 @@ impl Judge<'_> {
             ));
         }
 
+        sentences.extend(recommended.later_costs_in_words(self.assumptions.months));
         sentences.extend(self.about_risks(recommended));
 
         if self.is_log_too_short {
@@ -342,7 +356,7 @@ impl Judge<'_> {
         (cheapest.name != recommended.name && total > staying.total_nanousd).then(|| {
             format!(
                 "The ranking does not include growth. If the data keeps growing by {} a month, {} \
-                 costs about {} over {months} months, and {} about {}.",
+                 may cost as little as {} over {months} months, and {} costs about {}.",
                 size(staying.bytes_per_month as i128),
                 staying.name,
                 dollars(staying.total_nanousd),

@@ -14,7 +14,7 @@ use crate::error::Error;
 use crate::hosting::charges::MONTH_DAYS;
 use crate::hosting::destination::{self, Destination, MovedVersion, Split};
 use crate::hosting::growth::{self, Growth, Horizon};
-use crate::hosting::next_year::{NextYear, YearSums};
+use crate::hosting::next_year::{NextYear, YearSums, backlog_fee};
 use crate::hosting::occupancy::Occupancy;
 use crate::hosting::option::Feature;
 use crate::hosting::quantities::{
@@ -64,6 +64,9 @@ pub struct FeatureBill {
     pub growth_price: NanoUsd,
     /// An average month of the year after the log, for the versions that are noncurrent at its end.
     pub noncurrent_month_nanousd: i128,
+    /// The fees of the transitions that are due at once: at the start of the log, as in `bill`, and at its end.
+    pub logged_backlog_nanousd: i128,
+    pub backlog_nanousd: i128,
 }
 
 #[derive(Clone)]
@@ -72,6 +75,7 @@ struct FeatureSums<'a> {
     /// The sum of [`Horizon::weighted_price`].
     weighted_price: u128,
     byte_seconds: u128,
+    backlog: ExactAmount,
     next_year: YearSums,
 }
 
@@ -163,6 +167,8 @@ impl<'a> Workload<'a> {
                 bill: bill.by_kind,
                 growth_price: sums.growth.average_price(own.weighted_price),
                 noncurrent_month_nanousd: next_year.noncurrent_month_nanousd,
+                logged_backlog_nanousd: book.rounded(own.backlog).ok_or(Error::TooLarge)?.0,
+                backlog_nanousd: next_year.backlog_nanousd,
             });
         }
 
@@ -211,6 +217,7 @@ impl<'a> Scan<'a> {
             ledger: survey.ledger(),
             weighted_price: 0,
             byte_seconds: 0,
+            backlog: ExactAmount::ZERO,
             next_year: YearSums::default(),
         };
 
@@ -249,6 +256,7 @@ impl<'a> Scan<'a> {
             };
             self.charge(&cards, &life, &itinerary, &mut own.ledger);
             own.byte_seconds += byte_seconds(life.size_bytes, life.from_s, life.until_s);
+            own.backlog += backlog_fee(&life, &itinerary.steps, &cards);
 
             if is_lasting {
                 let due = replay.due_steps(version, rules, life.from_s);
@@ -346,12 +354,15 @@ impl<'a> Scan<'a> {
         let restore = card.restore.map_or(ExactAmount::ZERO, |restore| restore.retrieval);
         let bytes = u128::from(life.size_bytes);
 
+        // A copy reads the attributes of an object, and then its bytes.
+        let requests = card.get.times(2);
+
         sums.remaining.merge(Remaining {
             objects: 1,
             bytes,
             parts: parts(life.size_bytes),
             cold_bytes: if tier == hot { 0 } else { bytes },
-            fees: card.get + card.retrieval(life.size_bytes) + restore + early_deletion,
+            fees: requests + card.retrieval(life.size_bytes) + restore + early_deletion,
             restarted_byte_seconds: self.restarted_byte_seconds(version, moved),
         });
     }
@@ -419,6 +430,7 @@ impl Sums<'_> {
             own.ledger.merge(theirs.ledger);
             own.weighted_price += theirs.weighted_price;
             own.byte_seconds += theirs.byte_seconds;
+            own.backlog += theirs.backlog;
             own.next_year.merge(theirs.next_year);
         }
 

@@ -19,6 +19,7 @@ use crate::options::Options;
 use crate::progress::Progress;
 use crate::report::Report;
 use crate::simulator::simulate;
+use crate::tests::old_objects::read_with_inventory;
 use crate::tests::read;
 
 /// For a year, the header of each of 200 files is read every 20 days, which keeps Intelligent-Tiering expensive. A crawl
@@ -299,6 +300,50 @@ fn a_move_must_also_pay_if_the_data_keeps_growing() {
     assert_eq!(hosting.ranked()[0].name, "backblaze-b2", "{hosting:?}");
     assert!(!find(&hosting, &hosting.recommended).leaves_provider(), "{:?}", hosting.verdict);
     assert!(hosting.verdict.concat().contains("keeps growing by 3"), "{:?}", hosting.verdict);
+}
+
+#[test]
+fn growth_keeps_an_archive_at_the_provider_however_short_the_log() {
+    for days in [92, 150, 200] {
+        let day = |day: u64| {
+            let key = day.to_string();
+            line(day, &key, "PUT", 1000 * GIB)
+                + &line(day, &key, "GET", 1000 * GIB).replace(",\n", &format!(",{}\n", 275 * GIB))
+        };
+        let simulation = Simulation::new(&String::from_iter((0..days).map(day)));
+
+        let hosting = simulation.compare(&outside());
+        let verdict = hosting.verdict.concat();
+        assert!(!find(&hosting, &hosting.recommended).leaves_provider(), "{days} days: {verdict}");
+
+        let steps =
+            simulation.setup(&outside(), "backblaze-b2")[setup::STEPS_FILE].replace("\n#", "");
+        assert!(steps.contains("continues to grow"), "{steps}");
+    }
+}
+
+#[test]
+fn the_transitions_of_existing_objects_are_paid_once_however_long_the_log() {
+    const OBJECTS: u64 = 2000;
+    let rows =
+        (0..OBJECTS).map(|key| format!("b,{key},{},2023-01-01T00:00:00Z,STANDARD\n", 200 << 10));
+    let inventory =
+        format!("Bucket,Key,Size,LastModifiedDate,StorageClass\n{}", String::from_iter(rows));
+
+    for days in [30, 181, 720] {
+        let lines = line(0, "small", "GET", 1) + &line(days, "small", "GET", 1);
+        let options = Options { allow_archive: false, ..Options::default() };
+        let simulation = Simulation::of_log(read_with_inventory(&lines, &inventory), options);
+        let hosting = simulation.compare(&Assumptions::default());
+
+        // A transition to GLACIER_IR costs $0.02 for a thousand objects.
+        let fee = i128::from(OBJECTS) * 20_000;
+        let rule = find(&hosting, option::AGE_RULE);
+        assert_eq!(rule.transition_fee_nanousd, fee, "{days} days");
+
+        let in_ranking = rule.costs.requests_nanousd * 36;
+        assert!((in_ranking - fee).abs() < fee / 100, "{days} days: {in_ranking}");
+    }
 }
 
 #[test]
