@@ -138,12 +138,20 @@ pub struct VersionScan<'a> {
     noncurrent: u32,
     /// A delete marker that expires, unless an older version of its key follows.
     lone_marker: Option<Expired>,
+    /// See [`Self::looking_ahead_from`].
+    hides_from: Option<TimeMs>,
 }
 
 impl<'a> VersionScan<'a> {
     pub fn new(rules: &'a [LifecycleRule], now: TimeMs) -> Self {
         let (key, replaced, noncurrent) = (None, TimeMs(0), 0);
-        Self { rules, now, key, replaced, noncurrent, lone_marker: None }
+        Self { rules, now, key, replaced, noncurrent, lone_marker: None, hides_from: None }
+    }
+
+    /// For a preview of a versioned bucket whose rules run daily from `start` on. An expired object then becomes
+    /// noncurrent, so it and the older versions of its key may expire permanently before the time of the scan.
+    pub fn looking_ahead_from(self, start: TimeMs) -> Self {
+        Self { hides_from: Some(start), ..self }
     }
 
     /// Takes the next line of the list, and adds what has expired to `found`.
@@ -159,7 +167,8 @@ impl<'a> VersionScan<'a> {
         match (latest, entry) {
             (true, VersionEntry::Object(version)) => {
                 let due = expiry(self.rules, key, version);
-                found.extend(self.expired(listed, Expiring::Current(version.id), due));
+                let expired = self.expired(listed, Expiring::Current(version.id), due);
+                found.extend(expired.map(|expired| self.after_hiding(listed, expired)));
             }
             (true, VersionEntry::DeleteMarker(marker)) => {
                 let due = enabled(self.rules)
@@ -178,6 +187,17 @@ impl<'a> VersionScan<'a> {
             }
         }
         self.replaced = entry.modified();
+    }
+
+    /// What has become of an expired current object by the time of the scan.
+    fn after_hiding(&mut self, listed: &ListedVersion, expired: Expired) -> Expired {
+        let Some(start) = self.hides_from else { return expired };
+
+        self.replaced = expired.due.max(start);
+        let due = self.noncurrent_until(&listed.key, &listed.entry);
+        self.noncurrent = self.noncurrent.saturating_add(1);
+
+        self.expired(listed, Expiring::Noncurrent(listed.entry.id()), due).unwrap_or(expired)
     }
 
     /// Ends the list.

@@ -92,6 +92,28 @@ fn days_end_at_the_next_midnight() {
 }
 
 #[test]
+fn a_preview_follows_an_expired_object_until_it_is_deleted_as_a_noncurrent_version() {
+    let list = [object("k", 2, days(0), true), object("k", 1, days(0), false)];
+    let preview = |kept_versions, day| {
+        let noncurrent_days = Some(2);
+        let rules =
+            [LifecycleRule { expire_days: Some(1), noncurrent_days, kept_versions, ..rule() }];
+
+        let mut scan = VersionScan::new(&rules, days(day)).looking_ahead_from(days(10));
+        let mut found = Vec::new();
+        list.iter().for_each(|listed| scan.add(listed, &mut found));
+        Vec::from_iter(found.into_iter().map(|expired| expired.what))
+    };
+
+    // The object is overdue, but becomes noncurrent only when the rules start.
+    assert_eq!(preview(0, 12), [Expiring::Current(id(2)), Expiring::Noncurrent(id(1))]);
+    assert_eq!(preview(0, 13), [Expiring::Noncurrent(id(2)), Expiring::Noncurrent(id(1))]);
+
+    // It then takes the place of the one noncurrent version that is kept.
+    assert_eq!(preview(1, 13), [Expiring::Current(id(2)), Expiring::Noncurrent(id(1))]);
+}
+
+#[test]
 fn the_first_of_several_rules_counts_and_is_named() {
     let of = |id: &str, days| LifecycleRule { id: id.into(), expire_days: Some(days), ..rule() };
     let at = LifecycleRule { id: "date".into(), expire_at: Some(days(2)), ..rule() };

@@ -174,6 +174,11 @@ impl<'a> BucketScan<'a> {
         }
     }
 
+    /// See [`VersionScan::looking_ahead_from`]. Only for a scan that reads every version.
+    pub fn looking_ahead_from(self, start: TimeMs) -> Self {
+        Self { versions: self.versions.looking_ahead_from(start), ..self }
+    }
+
     /// Reads only the prefixes whose versions a rule can change.
     pub fn of_affected(
         catalog: &'a dyn Catalog,
@@ -331,7 +336,7 @@ fn entries<T>(page: &ListPage<T>) -> impl DoubleEndedIterator<Item = &T> {
     })
 }
 
-/// The immediate effect that rules would have on a bucket.
+/// The effect that rules would have on a bucket by some time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Preview {
     /// Everything in the bucket.

@@ -374,8 +374,13 @@ pub async fn preview(
     rules: &TieredRules,
     at: TimeMs,
 ) -> Result<Preview, Error> {
-    let scan = BucketScan::new(proposer.catalog(), bucket.id, rules, at);
-    Preview::of(scan, bucket.versioning == Versioning::Enabled).await
+    let keeps_versions = bucket.versioning == Versioning::Enabled;
+    let mut scan = BucketScan::new(proposer.catalog(), bucket.id, rules, at);
+    if keeps_versions {
+        scan = scan.looking_ahead_from(proposer.clock().now());
+    }
+
+    Preview::of(scan, keeps_versions).await
 }
 
 /// Whether new rules may be carried out or must be held. `None`: they have changed again.
