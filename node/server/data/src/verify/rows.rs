@@ -198,6 +198,20 @@ impl Verifier {
             is_remembered = relinking.misses(blob.location, size_bytes, loss);
         }
 
+        // The right size does not disprove known damage. Records in restored metadata may be outdated.
+        if let CopyStatus::Intact { checked_bytes } = found
+            && checked_bytes < size_bytes
+            && self.relinking.is_none()
+            && self.recorded_damage.contains(&blob.location)
+        {
+            let detail = "an earlier read found it damaged, and this check has not read it; to check it \
+                again, restore it if it is archived, and verify with checksums";
+            let kind = FindingKind::ChecksumMismatch;
+            return self
+                .report_blob(kind, blob.location, Some(&blob.owner), detail.to_owned())
+                .await;
+        }
+
         let suggests_damage = found.suggests_damage();
         let is_damaged = self.shows_damage(blob.location, &found);
         let (kind, detail) = match found {

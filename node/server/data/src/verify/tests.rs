@@ -166,6 +166,20 @@ async fn lost_bytes_are_dangling() {
     assert!(damage_records::is_recorded(world.context.proposer.catalog(), lost).await.unwrap());
 }
 
+#[tokio::test]
+async fn recorded_damage_is_reported_until_a_check_has_read_the_copy() {
+    let world = TestCluster::new(quick()).await;
+    let copy = world.put("a/damaged", b"bytes").await;
+    damage_records::set(&world.context.proposer, copy, true).await.unwrap();
+
+    let (summary, findings) = run(&world, Options::default()).await;
+    assert_eq!(summary.checksum_mismatches, 1, "{findings:?}");
+    assert_eq!(findings[0].object_key, "a/damaged");
+
+    assert!(verify(&world).await.1.is_empty());
+    assert!(run(&world, Options::default()).await.1.is_empty());
+}
+
 #[tokio::test(start_paused = true)]
 async fn copies_that_cannot_be_asked_for_are_counted_in_one_finding() {
     let world = TestCluster::new(quick()).await;
