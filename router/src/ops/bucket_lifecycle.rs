@@ -75,11 +75,21 @@ pub fn parse(text: &str) -> Result<Vec<LifecycleRule>, Error> {
     read(xml::parse(text.as_bytes())?)
 }
 
-/// Reads the rules of a bucket that is imported. MinIO allows a rule without a filter, for all objects.
+/// Reads the rules of a bucket that is imported. MinIO allows a rule without a filter, for all objects, and omits the
+/// days of a transition if they are 0.
 pub fn parse_imported(text: &str) -> Result<Vec<LifecycleRule>, Error> {
     let mut asked: dto::BucketLifecycleConfiguration = xml::parse(text.as_bytes())?;
     for rule in asked.rules.iter_mut().filter(|rule| rule.filter.is_none()) {
         rule.prefix.get_or_insert_default();
+    }
+
+    for rule in &mut asked.rules {
+        for transition in rule.transitions.iter_mut().flatten().filter(|one| one.date.is_none()) {
+            transition.days.get_or_insert(0);
+        }
+        for transition in rule.noncurrent_version_transitions.iter_mut().flatten() {
+            transition.noncurrent_days.get_or_insert(0);
+        }
     }
     read(asked)
 }

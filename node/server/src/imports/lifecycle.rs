@@ -134,6 +134,18 @@ mod tests {
     }
 
     #[test]
+    fn a_rule_is_kept_if_minio_omits_the_zero_days_of_its_transitions() {
+        let actions = "<Expiration><Days>365</Days></Expiration>\
+            <Transition><StorageClass>WARM</StorageClass></Transition>\
+            <NoncurrentVersionTransition><StorageClass>WARM</StorageClass></NoncurrentVersionTransition>";
+        let xml = document(&rule("tiered", actions));
+
+        let mut notes = Vec::new();
+        assert_eq!(supported(&xml, &mut notes), xml, "{notes:?}");
+        assert_eq!(bucket_lifecycle::parse_imported(&xml).unwrap()[0].expire_days, Some(365));
+    }
+
+    #[test]
     fn an_extension_of_minio_leaves_out_only_its_own_rule() {
         let plain = rule("a&amp;b", "<Expiration><Days>30</Days></Expiration>");
         let rules = [
