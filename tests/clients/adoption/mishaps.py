@@ -164,6 +164,25 @@ def stored_backup(case):
     equal(portraits(here.s3, HERE), before, "the bucket in the end")
 
 
+def backup_on_disk(case):
+    """A restore without a backup file also checks the objects of a bucket whose migration is not finished."""
+    store = stores.node(case)
+    written = fill_small(store.s3, THERE, ["small"])
+    here = own(estate.front(case, store.endpoint))
+    sealed = here.file("passphrase", "correct horse battery staple")
+    here.configure("", f'[backup]\nto = ["hot"]\npassphrase_file = "{sealed}"\n')
+    here.run_worker("backups")
+    eventually(lambda: here.cli("backup", "list")["backups"], "a backup")
+
+    here.kill()
+    shutil.rmtree(here.data_dir)
+    here.nodes[0].run("cluster", "restore", "--config", here.nodes[0].config, "--secret-file", sealed)
+    here.start()
+
+    own(here)
+    equal(bodies(here, HERE), written, "the bucket after the restore")
+
+
 def old_backup(case):
     """A cluster that is restored from an old backup deletes nothing at the store by itself, and gets back what had moved."""
     store = stores.node(case)

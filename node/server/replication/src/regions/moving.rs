@@ -26,7 +26,7 @@ async fn open_uploads(
     ctx: &ReplicationContext,
     request: admin::ListOpenUploadsRequest,
 ) -> Result<admin::ListOpenUploadsResponse, Error> {
-    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
+    let bucket = names::find_bucket_with_rows(&ctx.proposer, &request.bucket).await?;
     open_uploads_of(ctx, bucket.id).await
 }
 
