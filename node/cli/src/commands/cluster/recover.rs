@@ -68,7 +68,8 @@ fn ensure_takeover_confirmed(plan: &RecoveryPlan, said: &[u64]) -> Result<(), Er
     let typed: Vec<String> = others.iter().map(NodeId::to_string).collect();
     Err(Error::Unmet(format!(
         "nothing was changed. Node {} would permanently abandon {}. It received its last change \
-         at {}: writes that the other nodes acknowledged later are lost. If those nodes can still \
+         at {}: writes that the other nodes acknowledged later are lost, as are later revocations \
+         and changes of locks and rules. If those nodes can still \
          be started, start them instead.\n{}\nTo continue with this node's metadata, pass --abandon {}",
         plan.node,
         named.collect::<Vec<_>>().join(" and "),
@@ -102,8 +103,10 @@ fn next_steps(plan: &RecoveryPlan, node: &StoppedNode) -> String {
         "node {} will be the only member of the cluster from its next start.\n\n\
          {} Until the start, `vaultaire cluster recover --cancel` undoes the recovery. To start the node:\n\n  \
          {}\n\n\
-         Its metadata lacks writes that other nodes acknowledged after {}. Garbage collection is \
-         paused on all backends until you have reviewed the unknown blobs:\n\n  \
+         Its metadata lacks writes that other nodes acknowledged after {}. Users, keys, policies, \
+         locks and lifecycle rules are also as of that time. Before clients can reach the node, repeat later \
+         revocations, legal holds and retentions, and remove the lifecycle rules that were removed later.\n\n\
+         Garbage collection and lifecycle rules are paused until you have reviewed the unknown blobs:\n\n  \
          vaultaire cluster reconcile",
         plan.node,
         backup_advice(plan),
