@@ -155,7 +155,7 @@ pub struct Log {
     /// When the first copy of an object came from another region, long after it was written there.
     pub arrivals: BTreeMap<u32, u64>,
     pub requests: OtherRequests,
-    /// Objects from before the log for which it has only a DELETE, without a size.
+    /// Objects from before the log whose first access is a DELETE, and whose age or size is unknown.
     pub vanished: Vec<u32>,
     /// Objects that the log replaces after a day or more, without deleting them first.
     pub overwritten: Vec<u32>,

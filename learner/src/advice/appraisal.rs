@@ -57,6 +57,11 @@ impl Worth {
     pub fn proved(self) -> f64 {
         self.0[0].min(self.0[1])
     }
+
+    /// The lower value of each estimate.
+    fn lower(self, other: Self) -> Self {
+        Self([0, 1].map(|part| self.0[part].min(other.0[part])))
+    }
 }
 
 impl Add for Worth {
@@ -215,7 +220,14 @@ impl Subject<'_> {
             return Worth::BARRED;
         }
         let fate = self.fate(dropped, schedule);
-        let gain = rest - self.cost(&fate);
+        let mut gain = rest - self.cost(&fate);
+
+        // The safety margin raises the cost of a current rule with retrieval fees, which is no saving of a new rule.
+        if self.movers().any(|origin| !dropped.contains(&origin)) {
+            let logged = self.logged_cost(&self.fate(dropped, &[])) - self.logged_cost(&fate);
+            gain = gain.lower(logged);
+        }
+
         if schedule.iter().all(|transition| self.is_outlived(*transition)) {
             return gain;
         }
@@ -225,7 +237,7 @@ impl Subject<'_> {
             Some(fate.expires_days.map_or(oldest_days, |days| days.min(oldest_days)));
         let short = |fate| self.cost(&RuleEffects { expires_days, ..fate });
         let least = short(self.fate(dropped, &[])) - short(fate);
-        Worth([0, 1].map(|part| gain.0[part].min(least.0[part])))
+        gain.lower(least)
     }
 
     /// Whether objects are known to outlive a transition plus the tier's minimum storage duration or first idle period.

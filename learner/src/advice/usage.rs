@@ -57,7 +57,7 @@ pub struct FolderUsage {
     pub written_s: Option<(u64, u64)>,
     /// A bit for each byte that comes after its prefix in some key.
     pub initials: u128,
-    /// The number of deleted objects of which neither age nor size is known.
+    /// The number of deleted objects whose age is unknown.
     pub vanished: u64,
     /// Whether it has any of [`crate::logs::Log::overwritten`].
     pub has_overwrites: bool,

@@ -7,6 +7,7 @@ use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
+use crate::advice::actions::SAVING_MIN_NANOUSD;
 use crate::bill::present::tier_of;
 use crate::error::Error;
 use crate::hosting::background::{self, CloudUse};
@@ -19,7 +20,7 @@ use crate::hosting::features::age_transitions;
 use crate::hosting::option::{self, Costs, Feature, HostingOption, Kind};
 use crate::hosting::outside::OutsideShares;
 use crate::hosting::quantities::Quantities;
-use crate::hosting::workload::{Workload, cheapest_price};
+use crate::hosting::workload::{FeatureBill, Workload, cheapest_price};
 use crate::hosting::{Inputs, providers};
 use crate::logs::requests::RequestKind;
 use crate::provider::Provider;
@@ -93,6 +94,13 @@ impl<'a> Estimator<'a> {
                     "enabling it moves all objects to the hottest class, which its estimate omits"
                         .to_owned(),
                 ),
+                Feature::IntelligentTiering(_) | Feature::AgeRule
+                    if self.saves_only_in_the_log(found) =>
+                {
+                    Some(
+                        "it costs more than the current rules in the year after the log".to_owned(),
+                    )
+                }
                 _ => None,
             };
 
@@ -107,6 +115,19 @@ impl<'a> Estimator<'a> {
             }
         });
         options.collect()
+    }
+
+    /// The data of a young bucket is not yet as old as it will be, so the log understates what its current rules save.
+    fn saves_only_in_the_log(&self, found: &FeatureBill) -> bool {
+        let unchanged = &self.workload.features[0];
+        let logged =
+            |own: &FeatureBill| self.at_current_provider(own.bill).monthly().iter().sum::<i128>();
+        let next = |own: &FeatureBill| {
+            own.next_month_nanousd + self.monthly((own.bill.requests + own.bill.retrieval) as f64)
+        };
+
+        logged(found) < logged(unchanged)
+            && amount(next(found) - next(unchanged)) >= SAVING_MIN_NANOUSD
     }
 
     fn adds_fees_to_rising_reads(&self, feature: Feature) -> bool {

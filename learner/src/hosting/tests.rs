@@ -6,6 +6,7 @@ mod cache;
 mod one_zone;
 mod ranking;
 mod setups;
+mod steady_buckets;
 mod traffic;
 mod uncertainties;
 mod versions;

@@ -62,6 +62,8 @@ pub struct FeatureBill {
     pub bill: ByKind,
     /// The storage price of the data by which the buckets grow.
     pub growth_price: NanoUsd,
+    /// Storage and transitions in an average month of the year after the log.
+    pub next_month_nanousd: f64,
     /// An average month of the year after the log, for the versions that are noncurrent at its end.
     pub noncurrent_month_nanousd: i128,
     /// The fees of the transitions that are due at once: at the start of the log, as in `bill`, and at its end.
@@ -166,6 +168,7 @@ impl<'a> Workload<'a> {
                 feature,
                 bill: bill.by_kind,
                 growth_price: sums.growth.average_price(own.weighted_price),
+                next_month_nanousd: next_year.month_nanousd,
                 noncurrent_month_nanousd: next_year.noncurrent_month_nanousd,
                 logged_backlog_nanousd: book.rounded(own.backlog).ok_or(Error::TooLarge)?.0,
                 backlog_nanousd: next_year.backlog_nanousd,

@@ -358,11 +358,12 @@ impl LogBuilder {
                 stored.add_replaced(object, &mut accesses);
             }
 
-            let is_unsized = |first: &Access| {
-                first.operation == LoggedOperation::Delete && first.size_bytes().is_none()
-            };
-            vanished.extend(accesses.first().is_some_and(is_unsized).then_some(object));
             let stored_bytes = stored.size_bytes(object);
+            let has_vanished = |first: &Access| {
+                first.operation == LoggedOperation::Delete
+                    && (first.size_bytes().is_none() || stored_bytes.is_none())
+            };
+            vanished.extend(accesses.first().is_some_and(has_vanished).then_some(object));
             sizes::take_from_parts(&mut accesses, stored_bytes, |at_s| {
                 uploads.bytes(bucket, key, at_s)
             });
