@@ -13,7 +13,7 @@ use crate::objects::history::{Life, TierStep, Window};
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Growth {
-    /// The bytes that the log writes and that are not known to be deleted.
+    /// The bytes of the versions for which [`Horizon::is_lasting`] holds.
     lasting_bytes: u128,
     /// The change of the stored bytes in the second half of the log. The first half may lack the deletions of earlier
     /// objects.
@@ -28,14 +28,14 @@ pub struct Horizon {
 }
 
 impl Growth {
-    pub fn add(&mut self, version: &Replayed, window: Window) {
+    pub fn add(&mut self, version: &Replayed, window: Window, horizon: Horizon) {
         let life = &version.life;
         let middle_s = window.from_s.midpoint(window.until_s);
         let was_stored = life.from_s <= middle_s && life.until_s > middle_s;
 
         let change = i128::from(!life.has_ended) - i128::from(was_stored);
         self.late_bytes += change * i128::from(life.size_bytes);
-        if is_lasting(version) {
+        if horizon.is_lasting(version) {
             self.lasting_bytes += u128::from(life.size_bytes);
         }
     }
@@ -68,6 +68,16 @@ impl Horizon {
         let ranking_s = f64::from(months) * MONTH_DAYS * DAY_S as f64;
 
         Self { youngest_s: log_s / 2.0, oldest_s: log_s + ranking_s }
+    }
+
+    /// Whether the log writes a version that is kept for the log's duration and at least half of the ranking's. If
+    /// versions expire sooner, a log that lacks the expirations of earlier ones only seems to grow.
+    pub fn is_lasting(&self, version: &Replayed) -> bool {
+        let life = &version.life;
+        let lifetime_min_s = self.youngest_s + self.oldest_s / 2.0;
+        let is_kept = |end_s: u64| end_s.saturating_sub(life.created_s) as f64 >= lifetime_min_s;
+
+        life.is_new && version.end_s.is_none_or(is_kept)
     }
 
     /// The size of a lasting version times its average storage price at those ages. `due` has its transitions.
@@ -107,8 +117,4 @@ fn idle_prices(book: &Book, life: &Life, entered: TierStep) -> Vec<(u64, NanoUsd
     let idle_since_s = entered.at_s.max(last_read_s);
     let steps = native.steps.iter();
     steps.map(|step| (idle_since_s + u64::from(step.idle_days) * DAY_S, step.storage)).collect()
-}
-
-pub fn is_lasting(version: &Replayed) -> bool {
-    version.life.is_new && version.end_s.is_none()
 }

@@ -13,7 +13,7 @@ use crate::bill::stored::{Replayed, StoredVersion};
 use crate::error::Error;
 use crate::hosting::charges::MONTH_DAYS;
 use crate::hosting::destination::{self, Destination, MovedVersion, Split};
-use crate::hosting::growth::{self, Growth, Horizon};
+use crate::hosting::growth::{Growth, Horizon};
 use crate::hosting::next_year::{NextYear, YearSums, backlog_fee};
 use crate::hosting::occupancy::Occupancy;
 use crate::hosting::option::Feature;
@@ -245,7 +245,7 @@ impl<'a> Scan<'a> {
         let bucket = version.bucket as usize;
         let cards = self.survey.book.cards(version.life.size_bytes);
         let moved = replay.under(version, &self.moved_rules[bucket]);
-        let is_lasting = moved.as_ref().is_some_and(growth::is_lasting);
+        let is_lasting = moved.as_ref().is_some_and(|moved| self.horizon.is_lasting(moved));
         let today = replay.today(version);
 
         for (rules, own) in self.feature_rules.iter().zip(&mut sums.features) {
@@ -280,7 +280,7 @@ impl<'a> Scan<'a> {
 
         sums.all.add_requests(life, life.from_s, window, StoreAccess::Direct);
         sums.all.byte_seconds += byte_seconds(life.size_bytes, life.from_s, life.until_s);
-        sums.growth.add(moved, window);
+        sums.growth.add(moved, window, self.horizon);
         sums.trends.add(moved);
         if life.has_ended {
             sums.deleted_bytes += u128::from(life.size_bytes);

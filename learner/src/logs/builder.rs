@@ -363,7 +363,11 @@ impl LogBuilder {
                 first.operation == LoggedOperation::Delete
                     && (first.size_bytes().is_none() || stored_bytes.is_none())
             };
-            vanished.extend(accesses.first().is_some_and(has_vanished).then_some(object));
+            let is_vanished =
+                accesses.first().map_or(resolved.deletions_without_size > 0, has_vanished);
+            vanished.extend(is_vanished.then_some(object));
+            stats.sizeless += resolved.deletions_without_size;
+
             sizes::take_from_parts(&mut accesses, stored_bytes, |at_s| {
                 uploads.bytes(bucket, key, at_s)
             });

@@ -28,6 +28,15 @@ pub struct Key<'a> {
     pub times: LogTimes,
 }
 
+/// The deletions whose version is uncertain.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Doubts {
+    /// Those that could have meant another version.
+    pub guessed: u64,
+    /// Clients' deletions of versions from before the log, whose size no input has.
+    pub without_size: u64,
+}
+
 /// The links without a known ID, of which a deletion has to choose one.
 struct Candidates {
     all: BTreeSet<usize>,
@@ -36,8 +45,8 @@ struct Candidates {
 }
 
 impl Key<'_> {
-    /// `deletions` are in time order. Returns how many could have meant another version.
-    pub fn apply_deletions(&mut self, deletions: &[Action]) -> u64 {
+    /// `deletions` are in time order.
+    pub fn apply_deletions(&mut self, deletions: &[Action]) -> Doubts {
         let by_id = self.places_by_id();
         let mut seen = HashSet::new();
         let mut unknown = Vec::new();
@@ -54,11 +63,11 @@ impl Key<'_> {
     }
 
     /// Goes backwards, because the first deletions of a log remove versions from before it.
-    fn guess(&mut self, deletions: &[Action]) -> u64 {
+    fn guess(&mut self, deletions: &[Action]) -> Doubts {
         let mut candidates = Candidates::of(self.links);
         let is_ambiguous = candidates.all.len() > 1;
         let mut earlier = Vec::new();
-        let mut guessed = 0;
+        let mut doubts = Doubts::default();
 
         for deletion in deletions.iter().rev() {
             candidates.remove_listed_after(deletion.at_s, self.links);
@@ -66,17 +75,19 @@ impl Key<'_> {
             if let Some(index) = self.choose(deletion, &candidates) {
                 candidates.remove(index, &self.links[index]);
                 self.links[index].delete(deletion);
-                guessed += u64::from(is_ambiguous);
+                doubts.guessed += u64::from(is_ambiguous);
             } else if deletion.size_bytes.is_some_and(|size_bytes| size_bytes > 0) {
                 let is_current = self.links.is_empty()
                     && earlier.is_empty()
                     && deletion.kind == VersionAction::Deleted;
                 earlier.push(self.version_before_log(deletion, is_current));
+            } else if deletion.size_bytes.is_none() && deletion.kind == VersionAction::Deleted {
+                doubts.without_size += 1;
             }
         }
 
         self.links.splice(0..0, earlier.into_iter().rev());
-        guessed
+        doubts
     }
 
     fn choose(&self, deletion: &Action, candidates: &Candidates) -> Option<usize> {

@@ -40,6 +40,8 @@ pub struct ResolvedKey {
     pub versions: Vec<KnownVersion>,
     /// The transitions with a version ID that moved its current version.
     pub current_moves: Vec<(u64, ClassNumber)>,
+    /// The deletions of versions that are left out, because their size is unknown.
+    pub deletions_without_size: u64,
 }
 
 /// The evidence of one key, by its source.
@@ -104,12 +106,17 @@ impl VersionResolver {
         let mut links = chain::links(accesses, &created, listed, times);
 
         let mut key = Key { links: &mut links, accesses, is_versioned, times };
-        self.guessed_deletions += key.apply_deletions(&deletions);
+        let doubts = key.apply_deletions(&deletions);
+        self.guessed_deletions += doubts.guessed;
         let current_moves = key.apply_moves(&moves);
         self.added_versions += complete_accesses(object, &mut links, accesses, times);
 
         let versions = links.into_iter().filter(|link| is_versioned && !link.is_marker);
-        Ok(ResolvedKey { versions: versions.map(|link| link.version).collect(), current_moves })
+        Ok(ResolvedKey {
+            versions: versions.map(|link| link.version).collect(),
+            current_moves,
+            deletions_without_size: doubts.without_size,
+        })
     }
 
     /// Stores the versions of the key that was resolved last. `accesses` are its final ones.

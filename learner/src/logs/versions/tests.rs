@@ -236,3 +236,13 @@ fn versions_of_one_size_and_second_count_as_often_as_one_table_lists_them() {
 
     assert_eq!(log.stats.inventory.noncurrent_versions, 3);
 }
+
+#[test]
+fn the_deletion_of_an_unknown_version_without_a_size_is_reported() {
+    let uri = "\"DELETE /k?versionId=old HTTP/1.1\"";
+    let deletion = server_line(2, "REST.DELETE.OBJECT", uri, "-", "old");
+    let other = upload(3, "5", "new").replace(" k ", " other ");
+    let log = read(&(deletion + &other), &[]);
+
+    assert_eq!((log.stats.sizeless, log.vanished.len()), (1, 1));
+}
