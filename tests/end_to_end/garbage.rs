@@ -82,8 +82,11 @@ async fn verify_finds_lost_and_damaged_bytes() {
     let mut keys = texts(&found["findings"], "object_key");
     keys.sort_unstable();
     assert_eq!(keys, ["damaged", "lost"]);
+
+    // A check of the sizes reads nothing, but does not call a copy healthy that is known to be damaged.
     let quick = on(&server, &["verify", "--json", "--no-checksums"]).json();
-    assert_eq!(counts(&quick), [1, 0], "{quick}");
+    assert_eq!(quick["checked_bytes"], 0, "{quick}");
+    assert_eq!(counts(&quick), [1, 1], "{quick}");
 }
 
 /// The newest file that is as large as an object.
