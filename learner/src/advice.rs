@@ -411,7 +411,7 @@ impl Advice {
         match (self.rules_provider, self.change.present.rules.is_empty()) {
             (None, _) => "No lifecycle rules can be set here.",
             _ if !self.rules.is_empty() => "No lifecycle rule would save a cent a month.",
-            (_, false) => "The current rules are good: no change is certain to save anything.",
+            (_, false) => "No change to the current rules is certain to save anything.",
             (_, true) => "No lifecycle rule is certain to reduce the cost.",
         }
     }

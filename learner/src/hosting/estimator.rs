@@ -314,7 +314,6 @@ impl<'a> Estimator<'a> {
             HostingOption {
                 uncertainties: uncertainties.clone(),
                 transition_fee_nanousd: base.transition_fee_nanousd,
-                growth_month_nanousd: base.growth_month_nanousd,
                 ..HostingOption::new(option::CACHE, description, kind, costs)
             }
         });

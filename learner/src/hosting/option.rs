@@ -207,7 +207,10 @@ impl HostingOption {
                 dollars(self.transition_fee_nanousd)
             ));
         }
-        if self.growth_month_nanousd >= (self.month_nanousd / GROWTH_PART).max(SAVING_MIN_NANOUSD) {
+
+        // At the current provider, the average of the log overstates the price of data that is still getting colder.
+        let notable = (self.month_nanousd / GROWTH_PART).max(SAVING_MIN_NANOUSD);
+        if self.leaves_provider() && self.growth_month_nanousd >= notable {
             sentences.push(format!(
                 "If the data continues to grow as in the log, it costs an average of about {} a month over {months} months, instead of {}.",
                 dollars(self.month_nanousd + self.growth_month_nanousd),
