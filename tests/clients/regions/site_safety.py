@@ -410,8 +410,9 @@ def writes_of_a_lost_third_site(case):
     put(eu, "early", b"x")
     settled(*sites)
 
-    # A site that stops during its first synchronization stays unready for that reason instead.
-    becomes_ready(eu)
+    # During its first synchronization, a site is unready for that reason, and is no alternative to a returning one.
+    for site in sites:
+        becomes_ready(site)
     eu.kill()
 
     def recovery_point_ms():
