@@ -220,12 +220,12 @@ impl Report {
             MigrationOutcome::Incomplete => "Resolve the problems, and repeat the command.",
             MigrationOutcome::Complete if self.buckets.iter().all(BucketReport::is_proven) => {
                 "These buckets no longer use the source. Back up the cluster with `vaultaire backup \
-                 create FILE --passphrase-file FILE` before you delete these buckets at the source."
+                 create FILE --passphrase-file PASSPHRASE_FILE` before you delete these buckets at the source."
             }
             MigrationOutcome::Complete => {
                 "These buckets no longer use the source. Keep its data until your applications have \
                  shown that nothing is missing, and back up the cluster with `vaultaire backup create FILE \
-                 --passphrase-file FILE`."
+                 --passphrase-file PASSPHRASE_FILE`."
             }
         }
     }
