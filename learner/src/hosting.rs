@@ -1,17 +1,16 @@
-//! Compares hosting options for the workload in an access log, such as other providers, a cache or own disks, by total
-//! cost, and recommends one. Amounts are monthly averages over the period of the log, in nano-dollars.
+//! Compares hosting options for the workload in an access log, such as other providers, a cache or own disks, by their
+//! forecast cost, and recommends one. Amounts are in nano-dollars.
 //!
 //! ```text
 //! assumptions  what a log cannot show        providers  the books to compare, and their conditions
 //! workload     a log -> `quantities`         cache      a log -> the bytes that a cache misses
+//! forecast     a log -> the months after it  scenarios  a log -> other ways in which it may continue
 //! occupancy    bytes on disks -> their peak  background the requests that a cluster sends by itself
-//! option       one row of the comparison     charges    bytes and a price book -> an amount
-//! estimator    quantities -> the rows        verdict    the rows -> the one to use
+//! load         one month of either           charges    bytes and a price book -> an amount
+//! option       one row of the comparison     features   the rules of each way of staying
+//! estimator    loads -> the rows             verdict    the rows -> the one to use
 //! notes        what could change the result  setup      a row -> its configuration and commands
-//! features     the rules of each way of staying   growth   the cost if the data keeps growing
 //! destination  a version -> its use of own disks and of another provider
-//! next_year    a version -> its cost after the log
-//! scenarios    a log -> the futures that cost much less than its average
 //! ```
 
 pub mod assumptions;
@@ -20,12 +19,12 @@ pub mod option;
 mod outside;
 mod occupancy;
 mod features;
-mod growth;
-mod next_year;
-mod scenarios;
 mod quantities;
 mod destination;
+mod forecast;
+mod scenarios;
 mod workload;
+mod load;
 mod cache;
 mod charges;
 mod background;
@@ -83,6 +82,8 @@ pub struct Hosting {
     pub nat_gateway_month_nanousd: i128,
     /// Whether the recommended option needs a cluster.
     pub cluster_pays: bool,
+    /// The bytes that are expected to be stored, on average in each month of the ranking.
+    pub forecast_stored_bytes: Vec<u128>,
     /// The recommendation and its reasons, in sentences.
     pub verdict: Vec<String>,
     /// Caveats that could change the result.
@@ -95,32 +96,23 @@ impl Hosting {
         let estimator = Estimator::new(inputs, &workload)?;
 
         let days_needed = days_enough(inputs.book, &inputs.options.allowed(inputs.book));
-        let has_classes = inputs.book.tiers.len() > 1;
-        let is_short = has_classes && workload.days < days_needed;
-        let staying_floor_nanousd = if is_short {
-            Some(estimator.cheapest_class_month())
-        } else {
-            estimator.staying_month_min().filter(|_| has_classes)
-        };
-        let mut judge = Judge {
+        let is_short = inputs.book.tiers.len() > 1 && workload.days < days_needed;
+        let judge = Judge {
             assumptions: inputs.assumptions,
             advice: inputs.advice,
-            staying_floor_nanousd,
-            cached_floor_nanousd: None,
-            growing: None,
-            scenarios: &workload.scenarios,
+            scenarios: &estimator.scenarios,
+            policy_month_nanousd: estimator.policy_month_min(),
             nat_gateway_month_nanousd: estimator.nat_gateway_month(),
             inside_uploads_month_nanousd: estimator.inside_uploads_month(),
             is_log_too_short: workload.days < MOVE_DAYS_MIN,
+            staying_floor_nanousd: is_short.then(|| estimator.coldest_class_cost()),
         };
 
         let mut options = estimator.provider_features(days_needed);
-        judge.count_growth(&options, workload.growth.bytes_per_month(workload.window), is_short);
-        let staying = judge.best_provider_feature(&options);
-        let cache = estimator.cache(staying)?;
-        judge.count_cache(&cache, staying);
+        let tiering = estimator.tiering(judge.cheapest_staying(&options));
+        let cache = estimator.cache(judge.best_provider_feature(&options))?;
 
-        options.extend(estimator.tiering());
+        options.extend(tiering);
         options.push(cache);
         options.extend(estimator.other_providers());
         options.push(estimator.own_disks());
@@ -132,13 +124,22 @@ impl Hosting {
         notes.extend(notes::about_log(&workload, is_short.then_some(days_needed)));
 
         let recommended = judge.recommended(&options);
+        let mut verdict = judge.explain(&options, recommended);
+        verdict.push(notes::about_forecast(&workload, estimator.demand));
+
+        let stored_bytes = &workload.forecast.stored_bytes;
+        let months = 0..inputs.assumptions.months as usize;
+
         Ok(Self {
             assumptions: inputs.assumptions.clone(),
             recommended: recommended.name.clone(),
             cheapest_staying: judge.cheapest_staying(&options).name.clone(),
             nat_gateway_month_nanousd: judge.nat_gateway_month_nanousd,
             cluster_pays: recommended.needs_vaultaire,
-            verdict: judge.explain(&options, recommended),
+            forecast_stored_bytes: months
+                .map(|month| stored_bytes.at(month, 1.0) as u128)
+                .collect(),
+            verdict,
             notes,
             options,
         })
@@ -154,9 +155,9 @@ impl Hosting {
     /// Explains the order and the amounts of the ranking.
     pub fn legend(&self) -> String {
         format!(
-            "Options are ranked by their cost over {} months, with the exit fee. Other amounts are \
-             monthly averages over the period of the log. Payback is against {}, the cheapest way of \
-             staying.",
+            "Options are ranked by their forecast cost over {} months, with the exit fee. The monthly \
+             amounts are not forecasts: they are what each option would have cost in an average month of \
+             the log. Payback is against {}, the cheapest way of staying.",
             self.assumptions.months, self.cheapest_staying
         )
     }

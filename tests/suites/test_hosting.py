@@ -172,6 +172,5 @@ def test_a_short_log_shows_what_colder_classes_save_on_versions_that_never_expir
     verdict = " ".join(report["hosting"]["verdict"])
     assert report["hosting"]["recommended"] == "intelligent-tiering", verdict
 
-    colder_usd = re.search(r"colder storage classes may lower the cost to \$([\d,]+)", verdict)
-    assert colder_usd, verdict
-    assert int(colder_usd[1].replace(",", "")) < option(report, "stay")["month_nanousd"] / 1e9 / 4
+    automatic, stay = (option(report, name)["ranked_cost_nanousd"] for name in ("intelligent-tiering", "stay"))
+    assert automatic < stay / 3, verdict

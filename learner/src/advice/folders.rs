@@ -59,6 +59,13 @@ impl Folders {
         folder
     }
 
+    /// The outermost folder of an object that was added. It is the root if the object is in no other.
+    pub fn top_of(&self, bucket: u32, key: &str) -> usize {
+        let root = self.roots[bucket as usize];
+        let child = names(key).next().and_then(|(name, _)| self.all[root].children.get(name));
+        child.copied().unwrap_or(root)
+    }
+
     /// The innermost folder of an object that was added.
     pub fn of(&self, bucket: u32, key: &str) -> usize {
         let child =

@@ -166,6 +166,11 @@ impl<'a> Survey<'a> {
         Replay { log, book, present, retention, window: *window }
     }
 
+    /// The number of an object's top-level prefix.
+    pub fn top_folder(&self, bucket: u32, key: &str) -> usize {
+        self.folders.top_of(bucket, key)
+    }
+
     pub fn sum_up(&self) -> Result<(Vec<Bucket>, Found<'_>), Error> {
         let count = self.folders.all.len();
         let nothing = || {

@@ -200,7 +200,7 @@ impl<'a> Retention<'a> {
     }
 
     /// The first time from `at_s` on at which a version has no lock. None: it has a legal hold.
-    fn unlocked_s(&self, version: Noncurrent<'_>, at_s: u64) -> Option<u64> {
+    pub fn unlocked_s(&self, version: Noncurrent<'_>, at_s: u64) -> Option<u64> {
         match self.locked_until_s(version) {
             Some(TIME_MAX_S..) => None,
             until_s => Some(at_s.max(until_s.map_or(0, end_of_day))),

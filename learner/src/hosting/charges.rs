@@ -2,12 +2,14 @@
 
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
-use vaultaire_proto::prices::calendar::Month;
+use vaultaire_proto::prices::calendar::{DAY_S, Month};
 
 use crate::hosting::providers::INTERNET;
 
 /// The average month of the calendar.
 pub const MONTH_DAYS: f64 = 365.25 / 12.0;
+
+pub const MONTH_S: u64 = (MONTH_DAYS * DAY_S as f64) as u64;
 
 /// The gigabyte of own disks and bandwidth.
 pub const OWN_GIGABYTE: f64 = 1e9;

@@ -9,7 +9,7 @@ use crate::hosting::occupancy::Occupancy;
 use crate::hosting::quantities::{Quantities, StoreAccess, byte_seconds};
 use crate::hosting::{Inputs, providers};
 use crate::lifecycle::due_s;
-use crate::objects::history::Window;
+use crate::objects::history::{Life, Window};
 use crate::provider::Provider;
 
 /// The ages at which objects may move from own disks to a cloud.
@@ -33,6 +33,8 @@ pub struct Split {
     /// One copy of what is on the disks, and what backups retain there.
     pub occupancy: Occupancy,
     pub cloud: Quantities,
+    /// The reads that reach the cloud once the young objects from before the log are on the disks too.
+    pub settled_reads: Quantities,
 }
 
 /// A version after a move, with the expirations that it has today.
@@ -73,9 +75,13 @@ impl<'a> Destination<'a> {
         &self.book.tiers[self.tier]
     }
 
+    pub fn billed_bytes(&self, size_bytes: u64) -> u64 {
+        let class = self.class();
+        size_bytes.max(class.billed_bytes_min).saturating_add(class.overhead_bytes)
+    }
+
     /// When a version that is written after the move arrives here. None: it stays on own disks.
-    fn due_s(&self, version: MovedVersion<'_>) -> Option<u64> {
-        let life = &version.replayed.life;
+    pub fn due_s(&self, life: &Life, noncurrent_s: Option<u64>) -> Option<u64> {
         let Some(days) = self.after_days else { return Some(life.created_s) };
 
         // A cluster's lifecycle rules have Amazon's minimum size.
@@ -84,14 +90,16 @@ impl<'a> Destination<'a> {
         }
 
         let current_s = due_s(life.created_s, days);
-        let replaced_s = version.noncurrent_s.filter(|at_s| *at_s <= current_s);
+        let replaced_s = noncurrent_s.filter(|at_s| *at_s <= current_s);
         Some(replaced_s.map_or(current_s, |at_s| due_s(at_s, days)))
     }
 
     /// The time for which a version that is here from `arrival_s` on is billed beyond its storage in the log.
     fn early_deletion_s(&self, version: MovedVersion<'_>, arrival_s: u64) -> u64 {
         let Replayed { life, end_s, .. } = version.replayed;
-        let Some((due_s, end_s)) = self.due_s(version).zip(*end_s) else { return 0 };
+        let Some((due_s, end_s)) = self.due_s(life, version.noncurrent_s).zip(*end_s) else {
+            return 0;
+        };
         let Some(stay_s) = end_s.checked_sub(due_s) else { return 0 };
         let missing_s = (u64::from(self.class().min_duration_days) * DAY_S).saturating_sub(stay_s);
 
@@ -118,7 +126,11 @@ impl Split {
 
         // A migration moves existing objects to the destination directly.
         let starts_on_disks = life.is_new && destination.after_days.is_some();
-        let due_s = if starts_on_disks { destination.due_s(version) } else { Some(life.from_s) };
+        let due_s = if starts_on_disks {
+            destination.due_s(life, version.noncurrent_s)
+        } else {
+            Some(life.from_s)
+        };
         let arrival_s = due_s.filter(|at_s| !starts_on_disks || *at_s < life.until_s);
 
         if starts_on_disks {
@@ -137,9 +149,7 @@ impl Split {
             return;
         };
 
-        let class = destination.class();
-        let billed_bytes =
-            life.size_bytes.max(class.billed_bytes_min).saturating_add(class.overhead_bytes);
+        let billed_bytes = destination.billed_bytes(life.size_bytes);
         let billed_until_s = life.until_s + destination.early_deletion_s(version, arrival_s);
 
         self.cloud.byte_seconds += byte_seconds(billed_bytes, arrival_s, billed_until_s);
@@ -149,6 +159,10 @@ impl Split {
             None => StoreAccess::Direct,
         };
         self.cloud.add_requests(life, arrival_s, window, access);
+
+        let is_dated = life.created_s < window.from_s;
+        let settled_s = destination.due_s(life, version.noncurrent_s).filter(|_| is_dated);
+        self.settled_reads.add_requests(life, settled_s.unwrap_or(arrival_s), window, access);
     }
 
     pub fn merge(&mut self, other: &Self) {
@@ -156,5 +170,6 @@ impl Split {
         self.disk_deleted_bytes += other.disk_deleted_bytes;
         self.occupancy.merge(&other.occupancy);
         self.cloud.merge(&other.cloud);
+        self.settled_reads.merge(&other.settled_reads);
     }
 }

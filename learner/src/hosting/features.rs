@@ -73,7 +73,7 @@ pub fn rules(inputs: Inputs<'_>, feature: Feature) -> Result<Vec<Lifecycle>, Err
         Feature::Stay => return Ok(present().collect()),
         Feature::LifecycleRules => return Ok(advice.planned_rules.clone()),
         Feature::IntelligentTiering(tier) if !provider.moves_to(&book.tiers[tier]) => {
-            return Ok(buckets.map(|bucket| with_automatic_tier(inputs, bucket, tier)).collect());
+            return Ok(buckets.map(|bucket| with_only_tier(inputs, bucket, tier)).collect());
         }
         Feature::IntelligentTiering(tier) => vec![Transition { days: 0, tier }],
         Feature::AgeRule => age_transitions(inputs),
@@ -96,6 +96,16 @@ pub fn with_expiration(inputs: Inputs<'_>, bucket: &str) -> Lifecycle {
     let mut rules = change.present.of_bucket(bucket);
     rules.noncurrent.extend(added.map(|days| NoncurrentRule::expiring_all(provider, days)));
     rules
+}
+
+/// Moves all versions of a bucket to the cheapest class at once. No option does that, but it shows the least that
+/// staying may cost.
+pub fn coldest_rules(inputs: Inputs<'_>, bucket: &str) -> Lifecycle {
+    let Inputs { book, options, .. } = inputs;
+    let allowed = options.allowed(book).into_iter();
+    let cheapest = allowed.min_by_key(|tier| book.tiers[*tier].storage);
+
+    with_only_tier(inputs, bucket, cheapest.unwrap_or(book.hot))
 }
 
 /// Replaces the current transitions of some buckets by these. A transition to a colder class stays, because its saving
@@ -142,8 +152,8 @@ fn rule_for_bucket(book: &Book, bucket: &str, transitions: &[Transition]) -> New
     NewRule { bucket: bucket.to_owned(), transitions: named.collect(), ..NewRule::default() }
 }
 
-/// Where automatic tiering is a setting of the bucket or the account, it replaces all transitions.
-fn with_automatic_tier(inputs: Inputs<'_>, bucket: &str, tier: usize) -> Lifecycle {
+/// Replaces all transitions, as automatic tiering does where it is a setting of the bucket or the account.
+fn with_only_tier(inputs: Inputs<'_>, bucket: &str, tier: usize) -> Lifecycle {
     let mut rules = with_expiration(inputs, bucket);
     let noncurrent = rules.noncurrent.iter_mut().map(|noncurrent| &mut noncurrent.rule);
     rules.rules.iter_mut().chain(noncurrent).for_each(|rule| rule.transitions.clear());

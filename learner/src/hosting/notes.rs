@@ -3,6 +3,7 @@
 use crate::hosting::Inputs;
 use crate::hosting::option::{self, HostingOption};
 use crate::hosting::outside::OutsideShares;
+use crate::hosting::scenarios::Demand;
 use crate::hosting::workload::Workload;
 use crate::logs::versions::buckets::BucketVersions;
 use crate::provider::Provider;
@@ -16,14 +17,31 @@ pub fn about_log(workload: &Workload<'_>, days_needed: Option<u64>) -> Vec<Strin
     let short = days_needed.map(|days_needed| {
         format!(
             "The log covers {}, and colder storage classes need {} to show their saving. A move \
-             is therefore recommended only if it also beats the cheapest class without fees.",
+             is therefore recommended only if it also beats the cheapest class without retrieval fees.",
             days(workload.days),
             days(days_needed)
         )
     });
 
-    let notes = [short, size_change(workload), long_pause(workload), partial_days(workload)];
+    let notes = [short, long_pause(workload), partial_days(workload)];
     notes.into_iter().flatten().collect()
+}
+
+/// The assumptions of the forecast, which the owner knows better than a log does.
+pub fn about_forecast(workload: &Workload<'_>, demand: Demand) -> String {
+    let stored = &workload.forecast.stored_bytes;
+    let months = stored.existing.len();
+    let read_bytes = workload.spans.monthly(workload.all.read_bytes());
+    let reads = if demand.do_reads_follow_data { ", and the downloads fall with it" } else { "" };
+
+    format!(
+        "The forecast assumes {} of uploads and {} of downloads a month, and deletions as in the log and \
+         the rules. The stored data then goes from {} to {} in month {months}{reads}.",
+        size(workload.forecast.uploads.bytes as i128),
+        size(read_bytes as i128),
+        size(workload.remaining.bytes.cast_signed()),
+        size(stored.at(months - 1, 1.0) as i128)
+    )
 }
 
 /// Where the clients are assumed to be. None: as the owner has said.
@@ -173,21 +191,6 @@ fn long_pause(workload: &Workload<'_>) -> Option<String> {
              and egress may be overstated by up to {excess_percent:.0} %: use a longer log before you choose.",
             spans.pause_days,
             days(workload.days)
-        )
-    })
-}
-
-/// A warning if the averages of the log are far from the present.
-fn size_change(workload: &Workload<'_>) -> Option<String> {
-    let average = workload.all.stored_bytes(workload.spans) as i128;
-    let last = workload.remaining.bytes.cast_signed();
-
-    (average.max(last) / 3 > average.min(last) / 2).then(|| {
-        format!(
-            "The log stores {} on average, and {} at its end. Monthly costs follow the average, and \
-             exit fees the end: use --charge-from to price only recent months.",
-            size(average),
-            size(last)
         )
     })
 }

@@ -7,9 +7,6 @@ use crate::advice::actions::SAVING_MIN_NANOUSD;
 use crate::lifecycle;
 use crate::text::dollars;
 
-/// Growth is mentioned if it adds at least this part to the monthly cost.
-const GROWTH_PART: i128 = 10;
-
 pub const STAY: &str = "stay";
 pub const LIFECYCLE_RULES: &str = "lifecycle-rules";
 pub const AGE_RULE: &str = lifecycle::NAME;
@@ -39,31 +36,25 @@ pub struct HostingOption {
     pub kind: Kind,
     #[serde(flatten)]
     pub costs: Costs,
-    /// The sum of the monthly costs.
+    /// The sum of the monthly costs, which are averages of the log.
     pub month_nanousd: i128,
     /// Per month, compared with changing nothing.
     pub saving_nanousd: i128,
     /// When that saving has covered the exit fee. None: there is no saving.
     pub payback_months: Option<i128>,
-    /// The same, compared with the cheapest way of staying.
+    /// When the forecast saving against the cheapest way of staying has covered the exit fee.
     pub payback_against_staying_months: Option<i128>,
-    /// The cost over the months of the ranking, with the exit fee.
+    /// The expected cost of each month of the ranking.
+    pub forecast_months_nanousd: Vec<i128>,
+    /// Their sum, with the exit fee.
     pub ranked_cost_nanousd: i128,
-    /// The fees of the transitions that are due as soon as its rules take effect. The monthly cost includes them, spread
-    /// over the months of the ranking.
+    /// The same in each other scenario.
+    #[serde(skip)]
+    pub scenario_costs_nanousd: Vec<i128>,
+    /// The fees of the transitions that are due as soon as its rules take effect. The first month includes them.
     pub transition_fee_nanousd: i128,
-    /// What that spreading has taken off the average month of the log.
-    #[serde(skip)]
-    pub spreading_gain_nanousd: i128,
-    /// From 1, by that cost. Options with an objection come last.
+    /// From 1, by the ranked cost. Options with an objection come last.
     pub rank: usize,
-    /// What an average month of the ranking costs in addition if the data keeps growing as in the log.
-    #[serde(skip)]
-    pub growth_month_nanousd: i128,
-    /// What a way of staying saves in an average month of the year after the log, on the versions that are noncurrent
-    /// by then.
-    #[serde(skip)]
-    pub noncurrent_saving_nanousd: i128,
     pub redundancy: String,
     /// The failures that lose no objects. The text continues "survives".
     pub survives: String,
@@ -84,6 +75,14 @@ pub struct Costs {
     pub servers_nanousd: i128,
     /// Paid once, to move what is stored at the end of the log.
     pub exit_fee_nanousd: i128,
+}
+
+/// The amounts of an option: in the log, and in each month after it.
+pub(super) struct Estimate {
+    pub costs: Costs,
+    pub expected_months: Vec<i128>,
+    /// For each other scenario.
+    pub other_months: Vec<Vec<i128>>,
 }
 
 /// What an option consists of.
@@ -131,7 +130,10 @@ pub struct CloudClass {
 }
 
 impl HostingOption {
-    pub(super) fn new(name: &str, description: String, kind: Kind, costs: Costs) -> Self {
+    pub(super) fn new(name: &str, description: String, kind: Kind, estimate: Estimate) -> Self {
+        let Estimate { costs, expected_months, other_months } = estimate;
+        let total = |months: &[i128]| months.iter().sum::<i128>() + costs.exit_fee_nanousd;
+
         let is_moved = !matches!(kind, Kind::Feature(_) | Kind::Cache { .. });
         let needs_vaultaire = match kind {
             Kind::Feature(_) | Kind::Provider => false,
@@ -155,16 +157,15 @@ impl HostingOption {
             description,
             kind,
             costs,
-            month_nanousd: costs.monthly().iter().sum(),
+            month_nanousd: costs.month_nanousd(),
             saving_nanousd: 0,
             payback_months: None,
             payback_against_staying_months: None,
-            ranked_cost_nanousd: 0,
+            ranked_cost_nanousd: total(&expected_months),
+            scenario_costs_nanousd: other_months.iter().map(|months| total(months)).collect(),
+            forecast_months_nanousd: expected_months,
             transition_fee_nanousd: 0,
-            spreading_gain_nanousd: 0,
             rank: 0,
-            growth_month_nanousd: 0,
-            noncurrent_saving_nanousd: 0,
             redundancy: if is_moved { "provider's" } else { "as today" }.to_owned(),
             survives: survives.to_owned(),
             needs_vaultaire,
@@ -179,6 +180,16 @@ impl HostingOption {
         (saving > 0).then(|| (self.costs.exit_fee_nanousd + saving - 1) / saving)
     }
 
+    /// None: it is no way of staying.
+    pub(super) fn feature(&self) -> Option<Feature> {
+        if let Kind::Feature(feature) = self.kind { Some(feature) } else { None }
+    }
+
+    /// Behind a cache, the data stays where it is, and the owner can still choose other rules.
+    pub(super) fn moves_data(&self) -> bool {
+        !matches!(self.kind, Kind::Feature(_) | Kind::Cache { .. })
+    }
+
     /// Whether clients must reach the data outside the current provider's network.
     pub(super) fn leaves_provider(&self) -> bool {
         match self.kind {
@@ -187,34 +198,46 @@ impl HostingOption {
         }
     }
 
-    /// The cost of some months, with the exit fee.
-    pub fn total_nanousd(&self, months: u32) -> i128 {
-        self.month_nanousd * i128::from(months) + self.costs.exit_fee_nanousd
-    }
+    /// From which month on the forecast, with the exit fee, stays below that of another option. Beyond the forecast,
+    /// the saving of its last month is taken to continue. None: never.
+    pub(super) fn forecast_payback_against(&self, other: &Self) -> Option<i128> {
+        let months = other.forecast_months_nanousd.iter().zip(&self.forecast_months_nanousd);
+        let savings = Vec::from_iter(months.map(|(theirs, own)| theirs - own));
 
-    /// The same if the data keeps growing as in the log.
-    pub(super) fn growing_total_nanousd(&self, months: u32) -> i128 {
-        self.total_nanousd(months) + self.growth_month_nanousd * i128::from(months)
+        let mut unpaid = self.costs.exit_fee_nanousd;
+        let mut unpaid_months = 0;
+        for (month, saving) in (1..).zip(&savings) {
+            unpaid -= saving;
+            if unpaid >= 0 {
+                unpaid_months = month;
+            }
+        }
+
+        if unpaid < 0 {
+            return Some(unpaid_months + 1);
+        }
+        let last = savings.last().filter(|saving| **saving > 0)?;
+        Some(unpaid_months + (unpaid + last - 1) / last)
     }
 
     /// Sentences about the costs that the average month of the log does not show.
-    pub(super) fn later_costs_in_words(&self, months: u32) -> Vec<String> {
+    pub(super) fn later_costs_in_words(&self) -> Vec<String> {
+        let months = &self.forecast_months_nanousd;
         let mut sentences = Vec::new();
 
-        if self.transition_fee_nanousd >= SAVING_MIN_NANOUSD {
+        if let [first, .., last] = months[..] {
             sentences.push(format!(
-                "Existing objects cost {} in transition fees at once, which the monthly amounts spread over {months} months.",
-                dollars(self.transition_fee_nanousd)
+                "Its forecast is {} for the first month, and {} for month {}.",
+                dollars(first),
+                dollars(last),
+                months.len()
             ));
         }
 
-        // At the current provider, the average of the log overstates the price of data that is still getting colder.
-        let notable = (self.month_nanousd / GROWTH_PART).max(SAVING_MIN_NANOUSD);
-        if self.leaves_provider() && self.growth_month_nanousd >= notable {
+        if self.transition_fee_nanousd >= SAVING_MIN_NANOUSD {
             sentences.push(format!(
-                "If the data continues to grow as in the log, it costs an average of about {} a month over {months} months, instead of {}.",
-                dollars(self.month_nanousd + self.growth_month_nanousd),
-                dollars(self.month_nanousd)
+                "The first month includes {} of transition fees for existing objects.",
+                dollars(self.transition_fee_nanousd)
             ));
         }
         sentences
@@ -243,5 +266,9 @@ impl Costs {
 
     pub fn monthly(&self) -> [i128; 4] {
         [self.storage_nanousd, self.requests_nanousd, self.egress_nanousd, self.servers_nanousd]
+    }
+
+    pub(super) fn month_nanousd(&self) -> i128 {
+        self.monthly().iter().sum()
     }
 }

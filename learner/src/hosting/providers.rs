@@ -64,6 +64,12 @@ pub fn egress_times_stored_max(book: &Book) -> Option<u64> {
     (book.provider == WASABI).then_some(1)
 }
 
+/// Whether the provider's lifecycle rules are known to have no filter for tags.
+pub fn lacks_tag_filters(book: &Book) -> bool {
+    matches!(book.provider.as_str(), "Backblaze B2" | "Cloudflare R2")
+        || Provider::of(book) == Some(Provider::Google)
+}
+
 /// How a provider treats replaced and deleted objects, if that differs from an unversioned bucket at Amazon.
 pub fn retention_advice(book: &Book) -> Option<&'static str> {
     match book.provider.as_str() {

@@ -4,6 +4,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::exact::ExactAmount;
 use vaultaire_proto::transfer::Transfer;
 
+use crate::hosting::charges::MONTH_DAYS;
 use crate::objects::history::{Life, Window};
 
 /// Monthly egress allowances are applied to periods of this length.
@@ -42,6 +43,11 @@ impl Spans {
             request_days: request_s as f64 / DAY_S as f64,
         }
     }
+
+    /// Converts a request-driven total for the whole log to a monthly average.
+    pub fn monthly(self, total: f64) -> f64 {
+        total * MONTH_DAYS / self.request_days
+    }
 }
 
 #[derive(Clone, Default)]
@@ -55,6 +61,15 @@ pub struct Quantities {
     /// What server-side copies and queries read, in addition to the bytes below.
     pub server_side_bytes: u128,
     read_bytes_by_period: Vec<u128>,
+}
+
+/// The uploads of a month.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Uploads {
+    pub objects: f64,
+    /// The parts in which a cluster would upload them.
+    pub parts: f64,
+    pub bytes: f64,
 }
 
 /// How clients reach a store. A cluster in front of it has to download the source of a copy or a query.
@@ -95,19 +110,29 @@ impl Quantities {
         self.byte_seconds as f64 / (spans.storage_days * DAY_S as f64)
     }
 
-    /// The bytes that the reads send beyond a monthly allowance of `times` the stored bytes.
-    pub fn read_bytes_beyond(&self, times: u64, spans: Spans) -> f64 {
-        self.billed_periods(times, 1.0, spans).map(|period| period.bytes).sum()
+    pub fn monthly_uploads(&self, spans: Spans) -> Uploads {
+        let logged = Uploads {
+            objects: self.puts as f64,
+            parts: self.parts as f64,
+            bytes: self.written_bytes as f64,
+        };
+        logged.times(spans.monthly(1.0))
     }
 
-    /// The same for a share of the reads, in each period.
+    /// The bytes that the reads send beyond a monthly allowance of `times` the stored bytes.
+    pub fn read_bytes_beyond(&self, times: u64, spans: Spans) -> f64 {
+        let free_bytes = times as f64 * self.stored_bytes(spans);
+        self.billed_periods(free_bytes, 1.0, spans).map(|period| period.bytes).sum()
+    }
+
+    /// The bytes that a share of the reads sends in each period, beyond a monthly allowance.
     pub fn billed_periods(
         &self,
-        times: u64,
+        free_bytes: f64,
         share: f64,
         spans: Spans,
     ) -> impl Iterator<Item = BilledPeriod> {
-        let free_per_day = times as f64 * self.stored_bytes(spans) / PERIOD_DAYS as f64;
+        let free_per_day = free_bytes / PERIOD_DAYS as f64;
 
         (0_u64..).zip(&self.read_bytes_by_period).map(move |(period, bytes)| {
             let days_left = spans.request_days - (period * PERIOD_DAYS) as f64;
@@ -156,6 +181,16 @@ impl Quantities {
             self.read_bytes_by_period.resize(period + 1, 0);
         }
         &mut self.read_bytes_by_period[period]
+    }
+}
+
+impl Uploads {
+    pub fn times(self, factor: f64) -> Self {
+        Self {
+            objects: self.objects * factor,
+            parts: self.parts * factor,
+            bytes: self.bytes * factor,
+        }
     }
 }
 

@@ -80,7 +80,7 @@ impl Setup<'_> {
             dollars(option.costs.exit_fee_nanousd + option.transition_fee_nanousd)
         ));
 
-        let later_costs = option.later_costs_in_words(self.inputs.assumptions.months);
+        let later_costs = option.later_costs_in_words();
         text.extend(later_costs.iter().map(|sentence| comment(sentence)));
 
         let uncertainty =

@@ -3,6 +3,7 @@
 
 mod autoclass;
 mod cache;
+mod forecasts;
 mod one_zone;
 mod ranking;
 mod setups;
@@ -18,7 +19,7 @@ use vaultaire_proto::prices::books;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use super::*;
-use crate::advice::actions::{Action, ActionKind};
+use crate::advice::actions::ActionKind;
 use crate::bill::decisions::RecordingOptions;
 use crate::lifecycle::Lifecycle;
 use crate::lifecycle::file::LifecycleFile;
@@ -294,8 +295,8 @@ fn a_short_log_recommends_no_move_that_colder_classes_could_beat() {
         line(0, "data", "GET", 100 * TB).replace(",\n", ",1\n") + &line(20, "end", "PUT", 0);
     let hosting = Simulation::new(&lines).compare(&outside());
 
-    let total = |name: &str| find(&hosting, name).total_nanousd(36);
-    assert!(total("backblaze-b2") * 2 < total(option::INTELLIGENT_TIERING));
+    let logged = |name: &str| find(&hosting, name).month_nanousd;
+    assert!(logged("backblaze-b2") * 2 < logged(option::INTELLIGENT_TIERING));
     assert_eq!(
         find(&hosting, &hosting.recommended).costs.exit_fee_nanousd,
         0,
@@ -319,19 +320,17 @@ fn a_short_log_is_averaged_over_its_exact_duration() {
 
 #[test]
 fn advised_rules_are_recommended_before_the_log_shows_their_saving() {
-    let mut simulation = Simulation::new(&unread(100 * TB, 2));
-    assert_eq!(simulation.compare(&outside()).recommended, option::STAY);
+    let hosting = Simulation::new(&unread(100 * TB, 2)).compare(&outside());
+    assert_eq!(hosting.recommended, option::STAY);
 
-    simulation.advice.actions.push(Action {
-        what: ActionKind::Rules,
-        title: String::new(),
-        month_nanousd: 1_000_000_000_000,
-        is_at_most: false,
-        details: String::new(),
-        commands: Vec::new(),
-        needs_vaultaire: false,
-    });
-    assert_eq!(simulation.compare(&outside()).recommended, option::LIFECYCLE_RULES);
+    let hosting = Simulation::new(&unread(100 * TB, 20)).compare(&outside());
+    let recommended = find(&hosting, &hosting.recommended);
+    assert!(
+        recommended.feature().is_some() && recommended.name != option::STAY,
+        "{:?}",
+        hosting.verdict
+    );
+    assert!(recommended.saving_nanousd <= 0, "{recommended:?}");
 }
 
 #[test]
@@ -356,10 +355,10 @@ fn the_first_months_of_intelligent_tiering_justify_no_move() {
     simulation.advice.planned_rules.fill(Lifecycle::default());
     let hosting = simulation.compare(&Assumptions { months: 120, ..outside() });
 
-    let total = |name: &str| find(&hosting, name).total_nanousd(120);
-    assert!(total("backblaze-b2") * 10 < total(option::INTELLIGENT_TIERING) * 9);
+    let logged = |name: &str| find(&hosting, name).month_nanousd;
+    assert!(logged("backblaze-b2") * 10 < logged(option::INTELLIGENT_TIERING) * 9);
     assert_eq!(hosting.recommended, option::INTELLIGENT_TIERING);
-    assert!(hosting.verdict.concat().contains("backblaze-b2 costs"), "{:?}", hosting.verdict);
+    assert!(find(&hosting, option::INTELLIGENT_TIERING).rank < find(&hosting, "backblaze-b2").rank);
 }
 
 #[test]

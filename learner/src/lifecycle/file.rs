@@ -74,6 +74,8 @@ pub struct FileRule {
     pub exempt_tiers: Vec<usize>,
     /// Whether the storage class of an object decides if the rule deletes it.
     pub deletes_by_class: bool,
+    /// Whether it deletes the objects that have some tags.
+    pub deletes_by_tag: bool,
 }
 
 /// A current rule that keeps noncurrent versions for longer than a new one.

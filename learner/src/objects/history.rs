@@ -1,6 +1,8 @@
 //! Converts the accesses of an object key into *lives*. A life is one version, from its PUT to the DELETE or PUT that
 //! ends it, with its reads. A *window* is the period that is billed.
 
+use std::ops::Range;
+
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Ticks};
 
@@ -54,6 +56,12 @@ impl Window {
 
     pub fn days(self) -> u64 {
         (self.until_s / DAY_S - self.from_s / DAY_S).max(1)
+    }
+
+    /// Its days, counted from 1970.
+    pub fn day_numbers(self) -> Range<u64> {
+        let first = self.from_s / DAY_S;
+        first..first + self.days()
     }
 }
 

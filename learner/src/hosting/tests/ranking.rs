@@ -62,7 +62,7 @@ fn a_move_is_not_recommended_over_a_cheaper_age_rule() {
     let hosting = simulation.compare(&Assumptions::default());
 
     // The move clearly beats the other ways of staying.
-    let total = |name: &str| find(&hosting, name).total_nanousd(36);
+    let total = |name: &str| find(&hosting, name).ranked_cost_nanousd;
     let others = total("lifecycle-rules").min(total("intelligent-tiering"));
     assert!(total("backblaze-b2") * 10 < others * 9, "{:?}", hosting.options);
     assert_eq!(hosting.recommended, "lifecycle-30-90", "{:?}", hosting.verdict);
@@ -123,8 +123,9 @@ fn options_are_ranked_by_their_cost_with_the_exit_fee() {
     assert_eq!((eligible[0].name.as_str(), eligible[0].rank), ("cloudflare-r2", 1));
     assert_eq!((last.name.as_str(), last.rank), ("wasabi", ranked.len()));
 
-    let cost =
-        |option: &&option::HostingOption| 36 * option.month_nanousd + option.costs.exit_fee_nanousd;
+    let cost = |option: &&option::HostingOption| {
+        option.forecast_months_nanousd.iter().sum::<i128>() + option.costs.exit_fee_nanousd
+    };
     assert!(eligible.is_sorted_by_key(cost));
     assert!(ranked.iter().all(|option| option.ranked_cost_nanousd == cost(option)));
     assert_eq!(hosting.options[0].name, option::STAY);
@@ -297,9 +298,10 @@ fn a_move_must_also_pay_if_the_data_keeps_growing() {
     let hosting = archived_after(90, 200).compare(&outside());
 
     // Egress is free at the other provider, and the data is young on average.
-    assert_eq!(hosting.ranked()[0].name, "backblaze-b2", "{hosting:?}");
+    let cheapest_in_log = hosting.options.iter().min_by_key(|option| option.month_nanousd).unwrap();
+    assert_eq!(cheapest_in_log.name, "backblaze-b2", "{hosting:?}");
     assert!(!find(&hosting, &hosting.recommended).leaves_provider(), "{:?}", hosting.verdict);
-    assert!(hosting.verdict.concat().contains("keeps growing by 3"), "{:?}", hosting.verdict);
+    assert!(hosting.verdict.concat().contains("3.0 TiB of uploads"), "{:?}", hosting.verdict);
 }
 
 #[test]
@@ -318,7 +320,7 @@ fn growth_keeps_an_archive_at_the_provider_however_short_the_log() {
 
         let steps =
             simulation.setup(&outside(), "backblaze-b2")[setup::STEPS_FILE].replace("\n#", "");
-        assert!(steps.contains("continues to grow"), "{steps}");
+        assert!(steps.contains("for month 36"), "{steps}");
     }
 }
 
@@ -341,8 +343,8 @@ fn the_transitions_of_existing_objects_are_paid_once_however_long_the_log() {
         let rule = find(&hosting, option::AGE_RULE);
         assert_eq!(rule.transition_fee_nanousd, fee, "{days} days");
 
-        let in_ranking = rule.costs.requests_nanousd * 36;
-        assert!((in_ranking - fee).abs() < fee / 100, "{days} days: {in_ranking}");
+        let [first, second, ..] = rule.forecast_months_nanousd[..] else { panic!("{rule:?}") };
+        assert!((first - second - fee).abs() < fee / 100, "{days} days: {first}, then {second}");
     }
 }
 

@@ -76,23 +76,6 @@ fn an_option_that_saves_only_while_a_bucket_is_young_is_not_recommended() {
 
     let automatic = find(&hosting, option::INTELLIGENT_TIERING);
     assert!(automatic.saving_nanousd > 0, "{automatic:?}");
-    assert!(automatic.objection.as_ref().is_some_and(|why| why.contains("year after the log")));
-}
-
-#[test]
-fn a_distant_expiration_does_not_hide_growth() {
-    let growth = |expiration: &str| {
-        let uploads = (0..120).map(|day| line(day, &day.to_string(), "PUT", OBJECT_BYTES));
-        let rules = format!(
-            r#"{{"Rules": [{{"Status": "Enabled", {expiration} "Transitions": [{{"Days": 30, "StorageClass": "GLACIER_IR"}}]}}]}}"#
-        );
-
-        let simulation =
-            Simulation::with_rules(books::builtin(), read(&String::from_iter(uploads)), &rules);
-        find(&simulation.compare(&outside()), "backblaze-b2").growth_month_nanousd
-    };
-
-    assert!(growth("") > 0);
-    assert_eq!(growth(r#""Expiration": {"Days": 2555},"#), growth(""));
-    assert_eq!(growth(r#""Expiration": {"Days": 180},"#), 0);
+    assert!(automatic.rank > find(&hosting, option::STAY).rank, "{automatic:?}");
+    assert_ne!(hosting.recommended, option::INTELLIGENT_TIERING);
 }

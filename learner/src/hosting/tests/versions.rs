@@ -164,6 +164,34 @@ fn expired_objects_cost_what_they_really_do() {
 }
 
 #[test]
+fn a_steady_bucket_is_forecast_to_cost_the_same_in_every_month() {
+    let sparing = rule(json!({
+        "NoncurrentVersionExpiration": { "NoncurrentDays": 1, "NewerNoncurrentVersions": 40 },
+    }));
+    let hiding = rule(json!({ "Expiration": { "Days": 10 } }));
+
+    for inputs in all_inputs().into_iter().filter(|inputs| inputs.days > 10) {
+        let days = inputs.days;
+        let cases = [
+            ("dumps", dumps(days, 35.0), vec![expiring_after(35)]),
+            ("newest dumps", dumps(days, 40.0), vec![sparing.clone()]),
+            ("backups", locked_backups(days), Vec::new()),
+            ("logs", expiring_logs(days), vec![hiding.clone(), expiring_after(20)]),
+        ];
+
+        for (name, versions, rules) in cases {
+            let hosting = simulate(&versions, &inputs, &rules).compare(&outside());
+            let months = &find(&hosting, option::STAY).forecast_months_nanousd;
+
+            for month in [0, 2, 35] {
+                let expected = storage_dollars(&versions, days);
+                assert_near(months[month] as f64 / 1e9, expected, (name, month, &inputs));
+            }
+        }
+    }
+}
+
+#[test]
 fn the_transition_of_a_noncurrent_version_leaves_the_current_one_alone() {
     let moving = rule(json!({
         "NoncurrentVersionTransitions": [{ "NoncurrentDays": 2, "StorageClass": "GLACIER_IR" }],
@@ -496,7 +524,10 @@ fn a_new_rule_for_current_objects_leaves_noncurrent_versions_where_they_are() {
     let hosting = simulation.compare(&outside());
     let saving = storage(&hosting, option::STAY) - storage(&hosting, option::LIFECYCLE_RULES);
     assert!(saving > 0.0 && saving < 2.0 * TB_GIB * 0.023, "{saving}");
-    assert_eq!(find(&hosting, option::LIFECYCLE_RULES).noncurrent_saving_nanousd, 0);
+
+    let last_month = |name| find(&hosting, name).forecast_months_nanousd[35] as f64 / 1e9;
+    let saving = last_month(option::STAY) - last_month(option::LIFECYCLE_RULES);
+    assert!(saving > 0.0 && saving < 2.0 * TB_GIB * 0.023, "{saving}");
 }
 
 #[test]

@@ -65,6 +65,7 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     if filter.tag.is_some() || !filter.tags.is_empty() {
         let keeps_newest = expiration.newer_noncurrent_versions.is_some_and(|count| count > 0);
         rule.selected_versions_days = if keeps_newest { Some(u32::MAX) } else { expiration.days };
+        rule.deletes_by_tag = found.expiration.days.is_some() || expiration.days.is_some();
 
         let acts =
             acts || expiration.days.is_some() || !found.noncurrent_version_transitions.is_empty();

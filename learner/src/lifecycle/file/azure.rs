@@ -54,6 +54,7 @@ pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
     let versions_days = actions.get("version").and_then(|all| age_days(all.get("delete")?));
     if !filters.blob_index_match.is_empty() {
         rule.selected_versions_days = versions_days;
+        rule.deletes_by_tag = actions.values().any(|all| all.contains_key("delete"));
         rule.unpriced.push("is for blobs with tags, which logs do not show".to_owned());
         return Ok(rule);
     }

@@ -1,0 +1,415 @@
+//! Forecasts each month after a log, if its workload continues and a hosting option takes effect at its end. Existing
+//! versions age under the option's rules, recent uploads recur, and clients delete versions at the ages that the log
+//! shows.
+//!
+//! ```text
+//! recurrence  bytes by day -> the period that repeats      lifetimes  deletions -> how long versions are kept
+//! turnover    a log -> both, for each group of versions    timeline   charges and bytes -> their monthly sums
+//! reads       the reads of a version -> what they cost in its storage classes
+//! ```
+
+pub mod recurrence;
+mod lifetimes;
+mod turnover;
+mod timeline;
+pub mod reads;
+
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::{DAY_S, Ticks};
+use vaultaire_proto::prices::card::ObjectPrices;
+use vaultaire_proto::prices::exact::ExactAmount;
+
+use crate::advice::survey::Survey;
+use crate::bill::stored::{Replay, StoredVersion};
+use crate::error::Error;
+use crate::hosting::charges::{MONTH_DAYS, MONTH_S};
+use crate::hosting::destination::Destination;
+use crate::hosting::forecast::timeline::{CostMeter, Series, Timeline, WHOLE};
+use crate::hosting::forecast::turnover::Turnover;
+use crate::hosting::providers;
+use crate::hosting::quantities::{Uploads, parts};
+use crate::lifecycle::{Lifecycle, steps_from_start};
+use crate::objects::history::{self, Life, TierStep, Window};
+use crate::objects::points::end_of_day;
+use crate::pricing::{Mover, Prices, charge_moves};
+
+/// The inputs that all threads share.
+pub struct Forecaster<'a> {
+    replay: Replay<'a>,
+    turnover: Turnover<'a>,
+    months: usize,
+    ticks: Ticks,
+    destinations: &'a [Destination<'a>],
+    /// How long backups retain deleted data.
+    retention_s: u64,
+}
+
+/// The rules of a version's bucket: under each way of staying, in the cheapest class, and after a move.
+#[derive(Clone, Copy)]
+pub struct BucketRules<'a> {
+    pub staying: &'a [Lifecycle],
+    pub coldest: &'a Lifecycle,
+    pub moved: &'a Lifecycle,
+}
+
+/// The sums of one thread.
+#[derive(Clone, Default)]
+pub struct ForecastSums {
+    staying: Vec<Series>,
+    backlogs: Vec<ExactAmount>,
+    coldest: Series,
+    stored: Series,
+    retained: Series,
+    uploads: UploadSums,
+    stores: Vec<StoreSums>,
+}
+
+#[derive(Clone, Default)]
+struct StoreSums {
+    billed: Series,
+    on_disks: Series,
+    uploads: UploadSums,
+}
+
+/// The uploads of a day, in parts of [`WHOLE`].
+#[derive(Clone, Copy, Default)]
+struct UploadSums {
+    objects: i128,
+    parts: i128,
+    bytes: i128,
+}
+
+pub struct Forecast {
+    /// What each way of staying charges for storage, uploads and transitions, if nothing is read.
+    pub staying_nanousd: Vec<Monthly>,
+    /// The fees of the transitions that are due as soon as its rules take effect. The costs above include them.
+    pub backlogs_nanousd: Vec<i128>,
+    /// The same charges if all versions moved to the cheapest class at once.
+    pub coldest_nanousd: Monthly,
+    /// One copy of all versions after a move, and what backups retain in addition.
+    pub stored_bytes: Monthly,
+    pub retained_bytes: Monthly,
+    pub uploads: Uploads,
+    /// For each destination.
+    pub stores: Vec<StoreForecast>,
+}
+
+pub struct StoreForecast {
+    pub billed_bytes: Monthly,
+    pub disk_bytes: Monthly,
+    pub uploads: Uploads,
+}
+
+/// An amount for each month, in two parts, so that a scenario can assume fewer uploads.
+#[derive(Clone, Debug)]
+pub struct Monthly {
+    /// Of the versions that exist at the end of the log.
+    pub existing: Vec<f64>,
+    pub uploaded: Vec<f64>,
+}
+
+/// One way in which a version may go on, or in which its upload recurs.
+struct Outcome<'v> {
+    version: &'v StoredVersion<'v>,
+    /// The version's own time that stands for the start of the forecast.
+    origin_s: u64,
+    is_upload: bool,
+    /// Its probability, or for an upload its number in a day, in parts of [`WHOLE`].
+    weight: i128,
+}
+
+impl<'a> Forecaster<'a> {
+    pub fn new(
+        survey: &'a Survey<'a>,
+        destinations: &'a [Destination<'a>],
+        months: u32,
+        retention_s: u64,
+    ) -> Result<Self, Error> {
+        let logged = survey.window;
+        let window = Window { until_s: logged.until_s + u64::from(months) * MONTH_S, ..logged };
+
+        Ok(Self {
+            replay: survey.replay(),
+            turnover: Turnover::observe(survey)?,
+            months: months as usize,
+            ticks: history::ticks(survey.book, window),
+            destinations,
+            retention_s,
+        })
+    }
+
+    pub fn empty_sums(&self, ways_of_staying: usize) -> ForecastSums {
+        ForecastSums {
+            staying: vec![Series::default(); ways_of_staying],
+            backlogs: vec![ExactAmount::ZERO; ways_of_staying],
+            stores: vec![StoreSums::default(); self.destinations.len()],
+            ..ForecastSums::default()
+        }
+    }
+
+    pub fn add(
+        &self,
+        sums: &mut ForecastSums,
+        version: &StoredVersion<'_>,
+        rules: BucketRules<'_>,
+        cards: &[ObjectPrices],
+    ) {
+        let repetitions_per_day = self.turnover.repetitions_per_day(version);
+        if version.life.has_ended && repetitions_per_day.is_none() {
+            return;
+        }
+
+        self.turnover.each_outcome(version, |version, probability| {
+            let outcome = |origin_s, is_upload, share: f64| Outcome {
+                version,
+                origin_s,
+                is_upload,
+                weight: (share * WHOLE as f64).round() as i128,
+            };
+
+            if !version.life.has_ended {
+                let existing = outcome(self.replay.window.until_s, false, probability);
+                self.add_outcome(sums, &existing, rules, cards);
+            }
+            if let Some(repetitions) = repetitions_per_day {
+                let upload = outcome(version.life.created_s, true, probability * repetitions);
+                self.add_outcome(sums, &upload, rules, cards);
+            }
+        });
+    }
+
+    fn add_outcome(
+        &self,
+        sums: &mut ForecastSums,
+        outcome: &Outcome<'_>,
+        rules: BucketRules<'_>,
+        cards: &[ObjectPrices],
+    ) {
+        for (index, rules) in rules.staying.iter().enumerate() {
+            let timeline = outcome.part_of(&mut sums.staying[index]);
+            sums.backlogs[index] += self.charge(timeline, outcome, rules, cards);
+        }
+        self.charge(outcome.part_of(&mut sums.coldest), outcome, rules.coldest, cards);
+
+        let size_bytes = outcome.version.life.size_bytes;
+        let end_s = self.end_s(outcome, rules.moved);
+
+        // A version that a new rule expires at once does not move.
+        if !outcome.is_upload && end_s == Some(outcome.origin_s) {
+            return;
+        }
+
+        self.store(&mut sums.stored, outcome, size_bytes, outcome.origin_s, end_s);
+        sums.uploads.add(outcome);
+
+        if let Some(end_s) = end_s {
+            let freed_s = Some(end_s + self.retention_s);
+            self.store(&mut sums.retained, outcome, size_bytes, end_s, freed_s);
+        }
+
+        for (store, destination) in sums.stores.iter_mut().zip(self.destinations) {
+            self.place(store, outcome, destination, end_s);
+        }
+    }
+
+    /// Charges a version at the current provider. Returns the weighted fee of a transition that is due at once.
+    fn charge(
+        &self,
+        timeline: &mut Timeline,
+        outcome: &Outcome<'_>,
+        rules: &Lifecycle,
+        cards: &[ObjectPrices],
+    ) -> ExactAmount {
+        let Outcome { version, origin_s, is_upload, weight } = *outcome;
+        let book = self.replay.book;
+        let life = self.unread_life(outcome, self.end_s(outcome, rules));
+
+        // The idle time and the minimum storage duration count from the last move.
+        let entered_s = version.course.entered_s().unwrap_or(version.life.created_s);
+        let entered = life.present.filter(|_| !is_upload);
+        let entered = entered.map(|tier| TierStep { at_s: entered_s.min(origin_s - 1), tier });
+
+        let due = self.replay.due_steps(version, rules, origin_s);
+        let steps = Vec::from_iter(entered.into_iter().chain(steps_from_start(book, &life, due)));
+        let at_once = steps.iter().find(|step| !is_upload && step.at_s == end_of_day(origin_s));
+        let backlog = at_once.map_or(ExactAmount::ZERO, |step| cards[step.tier].transition);
+
+        let prices = Prices { book, ticks: &self.ticks, cards, egress_byte: ExactAmount::ZERO };
+        let mut meter = CostMeter::new(timeline, book, origin_s, weight);
+        charge_moves(Mover::Provider, prices, &life, &steps.into(), &mut meter);
+
+        backlog.times(weight)
+    }
+
+    /// The part of a version's life that the forecast covers.
+    fn unread_life(&self, outcome: &Outcome<'_>, end_s: Option<u64>) -> Life {
+        let Outcome { version, origin_s, is_upload, .. } = *outcome;
+        let logged = &version.life;
+        let horizon_s = origin_s + self.duration_s();
+        let until_s = end_s.map_or(horizon_s, |end_s| end_s.min(horizon_s));
+
+        let mut life = Life::lasting(logged.size_bytes, (origin_s, until_s), Vec::new());
+        life.has_ended = until_s < horizon_s;
+        life.is_new = is_upload;
+
+        if is_upload {
+            life.present = Some(version.course.uploaded);
+        } else {
+            let last_read_s = logged.reads.last().map_or(0, |read| read.at_s);
+            life.present = Some(version.course.tier_at(origin_s));
+            life.idle_since_s = logged.idle_since_s.max(last_read_s);
+        }
+        life
+    }
+
+    /// Adds a version to a destination, and to the own disks in front of it.
+    fn place(
+        &self,
+        store: &mut StoreSums,
+        outcome: &Outcome<'_>,
+        destination: &Destination<'_>,
+        end_s: Option<u64>,
+    ) {
+        let Outcome { version, origin_s, is_upload, .. } = *outcome;
+        let size_bytes = version.life.size_bytes;
+        let has_disks = destination.after_days.is_some();
+
+        // A migration moves existing objects to the destination directly.
+        let mut arrival_s = Some(origin_s);
+        if is_upload && has_disks {
+            let noncurrent_s = version.noncurrent.map(|noncurrent| noncurrent.times.noncurrent_s);
+            let due_s = destination.due_s(&version.life, noncurrent_s);
+            arrival_s = due_s.filter(|due_s| end_s.is_none_or(|end_s| *due_s < end_s));
+
+            let freed_s = arrival_s.or(end_s).map(|left_s| left_s + self.retention_s);
+            self.store(&mut store.on_disks, outcome, size_bytes, origin_s, freed_s);
+        }
+
+        let Some(arrival_s) = arrival_s else { return };
+        let soft_delete_s = u64::from(providers::soft_delete_days(destination.book)) * DAY_S;
+        let kept_s = if has_disks { self.retention_s } else { soft_delete_s };
+        let bound_s = arrival_s + u64::from(destination.class().min_duration_days) * DAY_S;
+        let billed_until_s = end_s.map(|end_s| (end_s + kept_s).max(bound_s));
+
+        let billed_bytes = destination.billed_bytes(size_bytes);
+        self.store(&mut store.billed, outcome, billed_bytes, arrival_s, billed_until_s);
+        store.uploads.add(outcome);
+    }
+
+    /// `until_s` is None if the bytes stay.
+    fn store(
+        &self,
+        series: &mut Series,
+        outcome: &Outcome<'_>,
+        bytes: u64,
+        from_s: u64,
+        until_s: Option<u64>,
+    ) {
+        let offset_s = |at_s: u64| at_s.saturating_sub(outcome.origin_s).min(self.duration_s());
+        let time_s = offset_s(from_s)..until_s.map_or(self.duration_s(), offset_s);
+
+        outcome.part_of(series).add_rate(time_s, i128::from(bytes) * outcome.weight);
+    }
+
+    /// When some rules or a client delete a version. None: never.
+    fn end_s(&self, outcome: &Outcome<'_>, rules: &Lifecycle) -> Option<u64> {
+        let end_s = self.replay.earlier_end_s(outcome.version, rules).or(outcome.version.end_s);
+        end_s.map(|end_s| end_s.max(outcome.origin_s))
+    }
+
+    fn duration_s(&self) -> u64 {
+        self.months as u64 * MONTH_S
+    }
+
+    pub fn finish(&self, sums: &ForecastSums) -> Result<Forecast, Error> {
+        let book = self.replay.book;
+        let bytes = |series: &Series| series.averages(self.months);
+
+        let stores = sums.stores.iter().map(|store| StoreForecast {
+            billed_bytes: bytes(&store.billed),
+            disk_bytes: bytes(&store.on_disks),
+            uploads: store.uploads.per_month(),
+        });
+        let backlogs = sums.backlogs.iter().map(|backlog| backlog_nanousd(book, *backlog));
+
+        Ok(Forecast {
+            staying_nanousd: sums.staying.iter().map(|own| own.costs(book, self.months)).collect(),
+            backlogs_nanousd: backlogs.collect::<Result<_, _>>()?,
+            coldest_nanousd: sums.coldest.costs(book, self.months),
+            stored_bytes: bytes(&sums.stored),
+            retained_bytes: bytes(&sums.retained),
+            uploads: sums.uploads.per_month(),
+            stores: stores.collect(),
+        })
+    }
+}
+
+fn backlog_nanousd(book: &Book, weighted: ExactAmount) -> Result<i128, Error> {
+    Ok(book.rounded(weighted.halved(WHOLE.ilog2())).ok_or(Error::TooLarge)?.0)
+}
+
+impl Outcome<'_> {
+    fn part_of<'s>(&self, series: &'s mut Series) -> &'s mut Timeline {
+        if self.is_upload { &mut series.daily_uploads } else { &mut series.existing }
+    }
+}
+
+impl ForecastSums {
+    pub fn merge(&mut self, other: &Self) {
+        for (own, theirs) in self.staying.iter_mut().zip(&other.staying) {
+            own.merge(theirs);
+        }
+        for (own, theirs) in self.backlogs.iter_mut().zip(&other.backlogs) {
+            *own += *theirs;
+        }
+
+        self.coldest.merge(&other.coldest);
+        self.stored.merge(&other.stored);
+        self.retained.merge(&other.retained);
+        self.uploads.merge(other.uploads);
+
+        for (own, theirs) in self.stores.iter_mut().zip(&other.stores) {
+            own.billed.merge(&theirs.billed);
+            own.on_disks.merge(&theirs.on_disks);
+            own.uploads.merge(theirs.uploads);
+        }
+    }
+}
+
+impl UploadSums {
+    fn add(&mut self, outcome: &Outcome<'_>) {
+        if outcome.is_upload {
+            let size_bytes = outcome.version.life.size_bytes;
+            self.objects += outcome.weight;
+            self.parts += outcome.weight * parts(size_bytes).cast_signed();
+            self.bytes += outcome.weight * i128::from(size_bytes);
+        }
+    }
+
+    fn merge(&mut self, other: Self) {
+        self.objects += other.objects;
+        self.parts += other.parts;
+        self.bytes += other.bytes;
+    }
+
+    fn per_month(self) -> Uploads {
+        let daily = Uploads {
+            objects: self.objects as f64,
+            parts: self.parts as f64,
+            bytes: self.bytes as f64,
+        };
+        daily.times(MONTH_DAYS / WHOLE as f64)
+    }
+}
+
+impl Monthly {
+    /// The amount of a month if only a share of the uploads recurs.
+    pub fn at(&self, month: usize, upload_share: f64) -> f64 {
+        self.existing[month] + self.uploaded[month] * upload_share
+    }
+
+    pub fn average(&self, upload_share: f64) -> f64 {
+        let months = self.existing.len();
+        (0..months).map(|month| self.at(month, upload_share)).sum::<f64>() / months as f64
+    }
+}

@@ -1,0 +1,250 @@
+//! Tests of the forecast, against the bills of buckets whose workload really continues.
+
+use serde_json::{Value, json};
+use vaultaire_proto::prices::books;
+use vaultaire_proto::prices::calendar::{DAY_S, Date};
+
+use super::{GIB, START_S, Simulation, find, line, outside};
+use crate::hosting::{Hosting, option};
+use crate::lifecycle::file::LifecycleFile;
+use crate::options::Options;
+use crate::tests::old_objects::read_with_inventory;
+use crate::tests::read;
+
+const OBJECT_BYTES: u64 = 200 * GIB;
+
+/// Every log ends before this day, and the 36 months of the ranking follow.
+const END_DAY: u64 = 600;
+const RANKING_DAYS: u64 = 1096;
+
+const COMPARED: [&str; 7] = [
+    option::STAY,
+    option::INTELLIGENT_TIERING,
+    option::AGE_RULE,
+    "backblaze-b2",
+    "wasabi",
+    option::OWN_DISKS,
+    option::OWN_DISKS_AND_CLOUD,
+];
+
+#[derive(Clone, Debug)]
+struct Object {
+    key: String,
+    written: u64,
+    /// By a client.
+    deleted: Option<u64>,
+    read_ages: Vec<u64>,
+}
+
+/// One object is written on each of some days, and is read three days later.
+fn uploads(prefix: &str, days: impl Iterator<Item = u64>, kept_days: Option<u64>) -> Vec<Object> {
+    let object = |(number, written)| Object {
+        key: format!("{prefix}{number}/data"),
+        written,
+        deleted: kept_days.map(|days| written + days),
+        read_ages: vec![3],
+    };
+    days.enumerate().map(object).collect()
+}
+
+fn daily_from(first_day: u64) -> std::ops::Range<u64> {
+    first_day..END_DAY + RANKING_DAYS
+}
+
+/// A thousand objects that were written on one day.
+fn archive(day: u64) -> Vec<Object> {
+    let objects = uploads("archive/", std::iter::repeat_n(day, 1000), None).into_iter();
+    objects.map(|object| Object { read_ages: Vec::new(), ..object }).collect()
+}
+
+fn lines(objects: &[Object], days: std::ops::Range<u64>) -> String {
+    let mut lines = line(days.start, "index", "GET", 1) + &line(days.end, "index", "GET", 1);
+
+    for object in objects {
+        let reads = object.read_ages.iter().map(|age| (object.written + age, "GET"));
+        let reads = reads.filter(|(day, _)| object.deleted.is_none_or(|deleted| *day < deleted));
+        let deletion = object.deleted.map(|day| (day, "DELETE"));
+
+        let requests = [(object.written, "PUT")].into_iter().chain(reads).chain(deletion);
+        let logged = requests.filter(|(day, _)| days.contains(day));
+        lines
+            .extend(logged.map(|(day, operation)| line(day, &object.key, operation, OBJECT_BYTES)));
+    }
+    lines
+}
+
+fn options(rules: &[Value]) -> Options {
+    let text = json!({ "Rules": rules }).to_string();
+    let present_rules = LifecycleFile::parse(&text, &books::builtin()).unwrap();
+
+    Options { allow_archive: false, present_rules, ..Options::default() }
+}
+
+fn inventory(objects: &[Object], rules: &[Value]) -> String {
+    let expires_days = rules.iter().find_map(|rule| rule["Expiration"]["Days"].as_u64());
+    let mut inventory = "Bucket,Key,Size,LastModifiedDate,StorageClass\n".to_owned();
+
+    for object in objects.iter().filter(|object| object.written < END_DAY) {
+        let ended = object.deleted.or(expires_days.map(|days| object.written + days));
+        if ended.is_none_or(|day| day >= END_DAY) {
+            let date = Date::of_day(START_S / DAY_S + object.written);
+            inventory += &format!("b,{},{OBJECT_BYTES},{date}T00:00:00Z,STANDARD\n", object.key);
+        }
+    }
+    inventory
+}
+
+/// From a log of some days, and the inventory at its end.
+fn forecast(objects: &[Object], rules: &[Value], log_days: u64) -> Hosting {
+    let lines = lines(objects, END_DAY - log_days..END_DAY);
+    let log = read_with_inventory(&lines, &inventory(objects, rules));
+
+    Simulation::of_log(log, options(rules)).compare(&outside())
+}
+
+/// From the whole history of the bucket, which is charged only for the months of the ranking.
+fn actual(objects: &[Object], rules: &[Value]) -> Hosting {
+    let log = read(&lines(objects, 0..END_DAY + RANKING_DAYS));
+    let charge_from_s = Some(START_S + END_DAY * DAY_S);
+
+    Simulation::of_log(log, Options { charge_from_s, ..options(rules) }).compare(&outside())
+}
+
+#[track_caller]
+fn assert_forecasts(objects: &[Object], rules: &[Value], logs_days: &[u64]) {
+    let actual = actual(objects, rules);
+
+    for log_days in logs_days {
+        let forecast = forecast(objects, rules, *log_days);
+
+        for name in COMPARED {
+            let found: i128 = find(&forecast, name).forecast_months_nanousd.iter().sum();
+            let expected = 36 * find(&actual, name).month_nanousd;
+            let ratio = found as f64 / expected as f64;
+
+            let is_same_layout =
+                find(&forecast, name).description == find(&actual, name).description;
+            assert!(
+                (ratio - 1.0).abs() < 0.05 || !is_same_layout,
+                "{name}, {log_days} days: {ratio} of the real cost. {:?}",
+                forecast.verdict.last()
+            );
+        }
+    }
+}
+
+#[test]
+fn a_static_archive_reaches_the_coldest_access_tier() {
+    assert_forecasts(&archive(0), &[], &[30, 100, 365]);
+}
+
+#[test]
+fn an_initial_load_does_not_recur() {
+    assert_forecasts(&archive(END_DAY - 25), &[], &[30, 100]);
+
+    let with_uploads = [archive(END_DAY - 25), uploads("new/", daily_from(END_DAY - 24), None)];
+    let stored = forecast(&with_uploads.concat(), &[], 100).forecast_stored_bytes;
+    assert!(stored[35] < 2200 * u128::from(OBJECT_BYTES), "{stored:?}");
+}
+
+#[test]
+fn a_growing_archive_gets_colder_on_average() {
+    assert_forecasts(&uploads("", daily_from(0), None), &[], &[30, 100, 365]);
+    assert_forecasts(&uploads("", daily_from(END_DAY - 100), None), &[], &[100]);
+}
+
+#[test]
+fn a_bucket_fills_until_its_expiration() {
+    for days in [180, 500, 2555] {
+        let rules = [json!({ "Status": "Enabled", "Expiration": { "Days": days } })];
+        assert_forecasts(&uploads("", daily_from(END_DAY - 100), None), &rules, &[100]);
+    }
+}
+
+#[test]
+fn a_rotation_by_a_client_continues_whether_or_not_the_log_covers_a_lifetime() {
+    for kept_days in [14, 70, 95, 200, 400] {
+        assert_forecasts(&uploads("run-", daily_from(0), Some(kept_days)), &[], &[30, 100]);
+    }
+}
+
+#[test]
+fn a_rotation_does_not_delete_the_archive_beside_it() {
+    for kept_days in [14, 200] {
+        let objects = [archive(0), uploads("backups/", daily_from(0), Some(kept_days))];
+        assert_forecasts(&objects.concat(), &[], &[100]);
+    }
+}
+
+#[test]
+fn weekly_and_monthly_jobs_recur_at_their_own_rate() {
+    for period in [7, 30] {
+        let runs = daily_from(5).step_by(period).flat_map(|day| [day; 10]);
+        let objects = uploads("full/", runs, Some(210));
+        let objects =
+            Vec::from_iter(objects.into_iter().map(|one| Object { read_ages: Vec::new(), ..one }));
+
+        assert_forecasts(&objects, &[], &[75, 100, 130]);
+    }
+}
+
+#[test]
+fn objects_that_are_deleted_at_random_keep_their_number() {
+    let mut objects = uploads("", daily_from(0).flat_map(|day| [day; 3]), None);
+    for (number, object) in (1_u32..).zip(&mut objects) {
+        let quantile = (f64::from(number) * 0.618_033_988_75).fract();
+        object.deleted = Some(object.written + 4 + (-quantile.ln() * 60.0) as u64);
+    }
+
+    assert_forecasts(&objects, &[], &[100, 365]);
+}
+
+#[test]
+fn a_single_purge_does_not_recur() {
+    let mut objects = uploads("", daily_from(0), None);
+    objects[..300].iter_mut().for_each(|object| object.deleted = Some(END_DAY - 10));
+
+    assert_forecasts(&objects, &[], &[100]);
+}
+
+#[test]
+fn reads_keep_objects_in_the_frequent_access_tier() {
+    for interval in [5, 45, 200] {
+        let mut objects = archive(0);
+        objects.truncate(200);
+        for (number, object) in objects.iter_mut().enumerate() {
+            object.read_ages =
+                daily_from(1 + number as u64 % interval).step_by(interval as usize).collect();
+        }
+
+        let storage = |hosting: &Hosting, month_nanousd: i128| {
+            (month_nanousd - find(hosting, option::STAY).costs.egress_nanousd) as f64
+        };
+        let actual = actual(&objects, &[]);
+        let expected = storage(&actual, find(&actual, option::INTELLIGENT_TIERING).month_nanousd);
+
+        let forecast = forecast(&objects, &[], 100);
+        let found = storage(
+            &forecast,
+            find(&forecast, option::INTELLIGENT_TIERING).ranked_cost_nanousd / 36,
+        );
+        assert!(
+            (found / expected - 1.0).abs() < 0.05,
+            "every {interval} days: {found}, not {expected}"
+        );
+    }
+}
+
+#[test]
+fn a_provider_without_tag_filters_is_not_recommended_for_an_expiration_by_tag() {
+    let filter = json!({ "Tag": { "Key": "kind", "Value": "temporary" } });
+    let rules = [json!({ "Status": "Enabled", "Filter": filter, "Expiration": { "Days": 14 } })];
+    let objects = uploads("", daily_from(0), Some(14));
+
+    assert_eq!(forecast(&objects, &[], 100).recommended, "backblaze-b2");
+
+    let tagged = forecast(&objects, &rules, 100);
+    for name in ["backblaze-b2", "cloudflare-r2", "gcs-us-central1"] {
+        assert!(find(&tagged, name).objection.as_ref().unwrap().contains("tags"), "{name}");
+    }
+}
