@@ -141,12 +141,13 @@ def assert_same_storage(found, expected):
 
 def test_an_expiration_with_a_filter_limits_the_lifetime_of_versions(job, tmp_path):
     whole = daily_dumps(job, tmp_path, versions=28, rule=expiration(28))
-    for selection in ({"Prefix": "db/"}, TAG):
-        filtered = daily_dumps(job, tmp_path, versions=28, rule=expiration(28, selection))
-        assert_same_storage(filtered, whole)
-        assert filtered["hosting"]["recommended"] == whole["hosting"]["recommended"]
-
     prefixed = daily_dumps(job, tmp_path, versions=28, rule=expiration(28, {"Prefix": "db/"}))
+    tagged = daily_dumps(job, tmp_path, versions=28, rule=expiration(28, TAG))
+
+    assert_same_storage(prefixed, whole)
+    assert_same_storage(tagged, whole)
+    assert prefixed["hosting"]["recommended"] == whole["hosting"]["recommended"] == "backblaze-b2"
+    assert "tags" in option(tagged, "backblaze-b2")["objection"]
     assert abs(option(prefixed, "stay")["month_nanousd"] / option(whole, "stay")["month_nanousd"] - 1) < 0.001
 
 

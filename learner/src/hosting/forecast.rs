@@ -305,10 +305,15 @@ impl<'a> Forecaster<'a> {
         from_s: u64,
         until_s: Option<u64>,
     ) {
-        let offset_s = |at_s: u64| at_s.saturating_sub(outcome.origin_s).min(self.duration_s());
-        let time_s = offset_s(from_s)..until_s.map_or(self.duration_s(), offset_s);
+        let timeline = outcome.part_of(series);
+        let rate = i128::from(bytes) * outcome.weight;
 
-        outcome.part_of(series).add_rate(time_s, i128::from(bytes) * outcome.weight);
+        for (at_s, change) in [(Some(from_s), rate), (until_s, -rate)] {
+            let offset_s = at_s.map(|at_s| at_s - outcome.origin_s);
+            if let Some(offset_s) = offset_s.filter(|offset_s| *offset_s < self.duration_s()) {
+                timeline.change_rate(offset_s, change);
+            }
+        }
     }
 
     /// When some rules or a client delete a version. None: never.

@@ -84,14 +84,8 @@ fn monthly_rates(mut amounts: impl Iterator<Item = f64>, months: usize) -> Vec<f
 }
 
 impl Timeline {
-    pub fn add_rate(&mut self, time_s: Range<u64>, per_second: i128) {
-        if !time_s.is_empty() {
-            self.change_rate(time_s.start, per_second);
-            self.change_rate(time_s.end, per_second.saturating_neg());
-        }
-    }
-
-    fn change_rate(&mut self, at_s: u64, change: i128) {
+    /// Changes the amount per second from a time on.
+    pub fn change_rate(&mut self, at_s: u64, change: i128) {
         let rest_s = i128::from(STEP_S - at_s % STEP_S);
         let step = Step { amount: change.saturating_mul(rest_s), rate_change: change };
 
@@ -145,8 +139,10 @@ impl Meter for CostMeter<'_> {
     }
 
     fn charge_rent(&mut self, _: ChargeKind, _: usize, time: Range<u64>, tick: ExactAmount) {
-        let time_s = time.start - self.origin_s..time.end - self.origin_s;
-        self.timeline.add_rate(time_s, tick.units().saturating_mul(self.weight));
+        let rate = tick.units().saturating_mul(self.weight);
+
+        self.timeline.change_rate(time.start - self.origin_s, rate);
+        self.timeline.change_rate(time.end - self.origin_s, rate.saturating_neg());
     }
 
     fn count_restore(&mut self, _tier: usize, _at_s: u64) {}
