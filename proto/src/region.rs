@@ -187,7 +187,7 @@ pub struct RemoteLag {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReceivedWrites {
     pub site: String,
-    /// By the clock of that third site.
+    /// By the clock of that third site. 0: older versions are still on their way.
     pub until: TimeMs,
     /// When its last progress report arrived, by the clock of the answering site.
     pub noted_at: TimeMs,

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from case import equal, eventually, keys, put, refused
 from cluster import ACCESS_KEY, BUCKET
-from failback import becomes_ready, checked, home, stays_unready
+from failback import GAP_S, OUTAGE_S, becomes_ready, checked, home, stays_unready
 from harness import check
 from site_conflicts import erase_all
 from sites import (
@@ -410,7 +410,7 @@ def writes_of_a_lost_third_site(case):
     put(eu, "early", b"x")
     settled(*sites)
 
-    # During its first synchronization, a site is unready for that reason, and is no alternative to a returning one.
+    # Otherwise us could remain in its first synchronization, and be unready for that reason.
     for site in sites:
         becomes_ready(site)
     eu.kill()
@@ -440,6 +440,75 @@ def writes_of_a_lost_third_site(case):
     equal(keys(eu), ["early", "late"], "the objects when eu is ready")
 
 
+def lose_after_late_write(lost, survivor):
+    """Kills a site once the survivor has a write of it, and has heard from it for longer than failback tolerates."""
+    put(lost, "late", b"x")
+    eventually(lambda: "late" in keys(survivor), "the late write")
+    time.sleep(OUTAGE_S + GAP_S)
+    lost.kill()
+
+
+def third_site_at_a_filling_site(case):
+    """A returning site waits for the writes of a lost one, even if the site that has them is still being filled."""
+    eu, ap = joined(case, "eu", "ap", shards=1)
+    eu.cli("site", "bucket", BUCKET, "--expiration", "off")
+    put(eu, "early", b"x" * 8_000_000)
+    settled(eu, ap)
+    becomes_ready(eu)
+    eu.configure("", '\n[replication]\nbytes_per_second = "1 MB"\n')
+
+    # Without the objects of eu, us cannot finish its first synchronization.
+    us = new_site(case, "us", shards=1)
+    join(us, token_of(eu))
+    eventually(lambda: "us" in eu.remotes(), "the remote us in eu")
+    eu.kill()
+    lose_after_late_write(ap, us)
+    becomes_unready(us, "is new or was restored")
+
+    eu.start()
+    stays_unready(eu, "has received from ap")
+
+    eu.cli("site", "remove", "ap", "--force")
+    becomes_ready(eu)
+    equal(keys(eu), ["early", "late"], "the objects when eu is ready")
+    becomes_ready(us)
+
+
+def third_site_at_a_damaged_site(case):
+    """A site that lacks some objects serves while the only other one waits for the writes of a lost third site."""
+    eu, us, ap = sites = joined(case, "eu", "us", "ap", shards=1)
+    eu.cli("site", "bucket", BUCKET, "--expiration", "off")
+    put(eu, "early", b"x" * 200_000)
+    settled(*sites)
+    for site in sites:
+        becomes_ready(site)
+
+    eu.kill()
+    lose_first_disk(us)
+    becomes_unready(us, "no reachable copy")
+    lose_after_late_write(ap, us)
+
+    with checked(us):
+        eu.start()
+        stays_unready(eu, "has received from ap")
+        becomes_ready(us)
+        stays_unready(eu, "has received from ap")
+
+        ap.start()
+        becomes_ready(eu)
+    equal(keys(eu), ["early", "late"], "the objects when eu is ready")
+
+
+def lose_first_disk(site):
+    """Restarts a site without the disk that has its objects, and with an empty one for new objects."""
+    config = Path(site.nodes[0].config)
+    config.write_text(config.read_text().replace('write_to = ["hot"]', 'write_to = ["hot", "spare"]'))
+    site.configure("", '[backends.spare]\nkind = "disk"\npath = "spare"\n')
+    site.kill()
+    shutil.rmtree(Path(site.folder, "disk-1"))
+    site.start()
+
+
 def no_better_site(case):
     """A site that lacks some objects keeps its clients while the other site refuses writes."""
     eu, us = sites = joined(case, "eu", "us", shards=1)
@@ -447,13 +516,8 @@ def no_better_site(case):
     settled(*sites)
     us.cli("site", "switchover", "--to", "eu")
 
-    config = Path(eu.nodes[0].config)
-    config.write_text(config.read_text().replace('write_to = ["hot"]', 'write_to = ["hot", "spare"]'))
-    eu.configure("", '[backends.spare]\nkind = "disk"\npath = "spare"\n')
-    eu.kill()
-    shutil.rmtree(Path(eu.folder, "disk-1"))
     becomes_unready(us, "switchover")
-    eu.start()
+    lose_first_disk(eu)
 
     eventually(lambda: reports(eu, "objects_unavailable"), "the problem")
     becomes_ready(eu)

@@ -109,7 +109,10 @@ fn received_from_third_sites(
     for (site, recovery_point) in recovery_points(notes) {
         let noted_at =
             notes.iter().filter(|note| note.sender == site).map(|note| note.noted_at).max();
-        let Some((until, noted_at)) = recovery_point.until.zip(noted_at) else { continue };
+        let Some(noted_at) = noted_at else { continue };
+
+        // New writes arrive even while older versions are on their way, and there is no recovery point.
+        let until = recovery_point.until.unwrap_or_default();
 
         if site != caller.name && is_site(site) && is_site(caller.name) {
             let writes = ReceivedWrites { site: site.to_owned(), until, noted_at };

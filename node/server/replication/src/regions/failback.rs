@@ -114,7 +114,7 @@ impl Failback {
         self.state.lock().leave();
     }
 
-    /// Names the buckets that failback has not waited for.
+    /// Names the buckets that lack writes although this node is ready.
     pub fn problems(&self) -> Vec<String> {
         self.state.lock().problems(Instant::now())
     }
@@ -125,7 +125,7 @@ impl Failback {
 
         let reason = |sender: &Sender| {
             let lagging = sender.lagging.first().map(|lagging| lagging.reason(sender));
-            lagging.or_else(|| sender.unknown.clone())
+            lagging.or_else(|| sender.doubts().next())
         };
         Ok(senders.iter().find_map(reason))
     }

@@ -71,13 +71,18 @@ pub struct Sender {
     pub lagging: Vec<Lagging>,
     /// The sender's recovery points for the writes of third sites.
     pub received: Vec<(BucketName, ReceivedWrites)>,
-    /// The sender has writes of a third site that this region lacks. `unknown` describes them.
-    pub has_missed_writes: bool,
+    /// Describes writes of an unreachable third site that the sender has, and this region lacks.
+    pub missed_writes: Option<String>,
 }
 
 impl Sender {
     fn is_caught_up(&self) -> bool {
-        self.unknown.is_none() && self.lagging.is_empty()
+        self.doubts().next().is_none() && self.lagging.is_empty()
+    }
+
+    /// Why this region may lack writes that no backlog of the sender shows.
+    pub fn doubts(&self) -> impl Iterator<Item = String> {
+        self.unknown.iter().chain(&self.missed_writes).cloned()
     }
 }
 
@@ -140,6 +145,8 @@ pub struct State {
     removal: Option<String>,
     /// As of the last observation.
     is_degraded: bool,
+    /// The last observed [`Sender::missed_writes`].
+    missed_writes: Option<String>,
     /// When each sender last prolonged the current absence with a backlog.
     behind_at: BTreeMap<String, Instant>,
 }
@@ -211,7 +218,8 @@ impl State {
 
     pub fn problems(&self, now: Instant) -> Vec<String> {
         let held = self.held.values().filter(|_| self.has_failed_back(now));
-        held.cloned().chain(self.removal.clone()).collect()
+        let missed_writes = self.missed_writes.iter().filter(|_| self.has_failed_back(now));
+        held.chain(missed_writes).chain(&self.removal).cloned().collect()
     }
 
     /// Whether a load balancer sends clients here. A single manual check must not make a bucket unreadable.
@@ -223,8 +231,10 @@ impl State {
         self.old_notes.get_or_insert(notes).clone()
     }
 
+    /// A region that waits for the writes of a third site is no alternative. Otherwise the region that has those writes
+    /// could in turn wait for this one, because it lacks some objects.
     pub fn is_degraded(&self) -> bool {
-        self.is_degraded
+        self.is_degraded || self.missed_writes.is_some() && matches!(self.phase, Phase::Away { .. })
     }
 
     pub fn is_recovering(&self, sender: &str) -> bool {
@@ -265,6 +275,7 @@ impl State {
         let Observation { senders, is_empty, is_health_pending, is_degraded, obstacle, removal } =
             observation;
         self.is_degraded = is_degraded;
+        self.missed_writes = senders.iter().find_map(|sender| sender.missed_writes.clone());
         self.removal.clone_from(&removal);
         self.note_problems(&senders, now);
         let lost = senders.iter().filter(|sender| self.shows_loss(sender, is_empty));
@@ -325,21 +336,21 @@ impl State {
             || is_refilling && (is_new || is_empty)
     }
 
-    /// Whether a sender is reachable again with a backlog, and the clients were there. This detects an outage during
-    /// which health checks from within the site continued.
+    /// Whether a sender has writes that this region has missed, and the clients were there. A backlog counts when its
+    /// sender is reachable again, which detects an outage during which health checks from within the site continued.
+    /// The writes of a third site count at every observation, because no backlog will deliver them.
     fn shows_missed_outage(&self, sender: &Sender, now: Instant) -> bool {
         let was_unreachable = self.reachable.get(&sender.name) == Some(&false);
         let were_clients_there = self.idle_ms(now) >= UNUSED_AFTER_MS.max(sender.idle_ms);
 
         // A backlog with a problem, such as that of a restored region, is not due to the outage.
         let has_backlog = sender.lagging.iter().any(|one| one.problem.is_empty());
-        was_unreachable && were_clients_there && (has_backlog || sender.has_missed_writes)
+        were_clients_there && (was_unreachable && has_backlog || sender.missed_writes.is_some())
     }
 
     /// Ends the absence if only stalled buckets are behind.
     fn decide(&mut self, senders: &[Sender], now: Instant) {
-        let mut reasons: Vec<String> =
-            senders.iter().filter_map(|one| one.unknown.clone()).collect();
+        let mut reasons: Vec<String> = senders.iter().flat_map(Sender::doubts).collect();
         let mut held = BTreeMap::new();
         for sender in senders {
             let behind_at = self.behind_at.get(&sender.name);
@@ -352,7 +363,7 @@ impl State {
                 ));
             }
 
-            if sender.has_missed_writes {
+            if sender.missed_writes.is_some() {
                 self.behind_at.insert(sender.name.clone(), now);
             }
 
@@ -482,14 +493,42 @@ mod tests {
         Sender { lagging: vec![lagging], ..current() }
     }
 
+    fn with_missed_writes() -> Sender {
+        Sender { missed_writes: Some("missed".to_owned()), ..current() }
+    }
+
     #[test]
     fn a_restart_of_the_site_with_the_writes_of_a_third_does_not_end_the_wait() {
         let mut node = Node { state: State::default(), now: Instant::now() };
-        let unknown = Some("missed".to_owned());
 
-        node.second(Sender { unknown, has_missed_writes: true, ..current() }).unwrap_err();
+        node.second(with_missed_writes()).unwrap_err();
         node.second(unreachable()).unwrap_err();
         node.second(current()).unwrap();
+    }
+
+    #[test]
+    fn a_node_without_clients_leaves_whenever_it_learns_of_missed_writes() {
+        let mut node = Node::ready();
+        node.second(current()).unwrap();
+
+        assert_eq!(node.second(with_missed_writes()).unwrap_err(), "missed");
+        assert!(node.state.is_degraded());
+
+        node.second(current()).unwrap();
+        assert!(!node.state.is_degraded());
+    }
+
+    #[test]
+    fn a_node_with_clients_reports_missed_writes_and_leaves_after_its_clients() {
+        let mut node = Node::ready();
+        node.state.record_request(&photos(), node.now);
+
+        for _ in 1..UNUSED_AFTER_MS / 1000 {
+            node.second(with_missed_writes()).unwrap();
+            assert_eq!(node.state.problems(node.now), ["missed"]);
+            assert!(!node.state.is_degraded());
+        }
+        node.second(with_missed_writes()).unwrap_err();
     }
 
     #[test]
