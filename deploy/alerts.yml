@@ -257,6 +257,13 @@ groups:
         annotations:
           summary: "The metadata of {{ $labels.subject }} was repaired or restored"
           action: "Check its disk, and delete the directory that `vaultaire info` names."
+      - alert: VaultaireChangesLost
+        expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="changes_lost", cause=""})
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A backup on {{ $labels.subject }} has changes that a quorum recovery has lost"
+          action: "Repeat the revocations, legal holds, retentions and lifecycle changes of the period that `vaultaire info` names. Then run `vaultaire cluster reconcile`."
       - alert: VaultaireMovesParked
         expr: max by (cluster, job, namespace, service, subject) (vaultaire_problem{code="moves_suspended", cause=""})
         for: 5m

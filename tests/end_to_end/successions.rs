@@ -236,7 +236,11 @@ async fn a_shared_store_ends_former_nodes_that_do_not_reach_the_survivor() {
     let recover = ["cluster", "recover", "--config", text(&cluster.node(1).config)];
     let preview = refusal(&cluster.try_run_cli(1, &recover));
     assert!(preview.contains("Backend cloud has a newer backup"), "{preview}");
-    let planned = cluster.run_cli(1, &[&recover[..], &["--abandon", "2,3"]].concat());
+    let abandon = [&recover[..], &["--abandon", "2,3"]].concat();
+    let refused = refusal(&cluster.try_run_cli(1, &abandon));
+    assert!(refused.contains("cluster restore` here"), "{refused}");
+
+    let planned = cluster.run_cli(1, &[&abandon[..], &["--accept-incomplete"]].concat());
     assert!(planned["newer_backup_ms"].as_u64() > planned["last_change_ms"].as_u64(), "{planned}");
 
     cluster.start_node(1);

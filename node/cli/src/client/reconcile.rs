@@ -218,3 +218,14 @@ fn text(finding: &admin::VerifyFinding) -> String {
     };
     format!("{}{object}: {}{written}", place(finding), finding.detail)
 }
+
+/// The next step if the end of a reconciliation has held lifecycle rules.
+pub fn held_rules_advice(buckets: u64) -> Option<String> {
+    (buckets > 0).then(|| {
+        format!(
+            "The lifecycle rules of {buckets} bucket(s) are held, because lost changes may have removed \
+             them, or locked the objects that they expire. `vaultaire info` names the buckets. Review each with \
+             `vaultaire bucket lifecycle preview BUCKET`, then run `vaultaire bucket lifecycle confirm BUCKET`."
+        )
+    })
+}

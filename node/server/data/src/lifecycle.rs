@@ -11,8 +11,8 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::row::Bucket;
-use vaultaire_proto::row::lifecycle::LifecycleState;
+use vaultaire_proto::row::lifecycle::{LifecycleRule, LifecycleState};
+use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_router::ops::bucket_lifecycle;
 use vaultaire_router::targets::BackendSelector;
 use vaultaire_runtime::grpc::handler::{Effect, reads};
@@ -21,8 +21,8 @@ use vaultaire_runtime::{admin, handlers};
 
 use crate::accesses::objects::InternalBucket;
 use crate::lifecycle::scan::{Amount, Preview, TieredRules};
-use crate::pricing;
 use crate::pricing::gather;
+use crate::{buckets, pricing};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
@@ -70,7 +70,7 @@ async fn preview(
     })
 }
 
-/// Confirms rules that are on hold because they would remove much at once.
+/// Confirms rules that are on hold because they would remove much at once, or may be outdated after a recovery.
 async fn confirm(
     ctx: &LifecycleContext,
     request: admin::ConfirmLifecycleRequest,
@@ -84,6 +84,39 @@ async fn confirm(
         }
     }
     Ok(admin::ConfirmLifecycleResponse {})
+}
+
+/// Holds the rules of every bucket in which they can expire versions, and returns the number of such buckets.
+pub async fn hold_expirations(proposer: &Proposer) -> Result<u64, Error> {
+    let mut held = 0;
+    for bucket in buckets::all(proposer).await? {
+        // Rules neither run nor can be held while their bucket is being migrated.
+        let has_rules =
+            bucket.rules.lifecycle != LifecycleState::Absent && bucket.rules.adoption.is_none();
+        if bucket.phase != BucketPhase::Open || !has_rules {
+            continue;
+        }
+
+        let extras =
+            queries::bucket_extras(proposer.catalog(), Consistency::Linearizable, bucket.id)
+                .await?;
+        if !extras.lifecycle.iter().any(expires_versions) {
+            continue;
+        }
+
+        if bucket.rules.lifecycle != LifecycleState::Held {
+            worker::decide(proposer, &bucket, LifecycleState::Held).await?;
+        }
+        held += 1;
+    }
+    Ok(held)
+}
+
+fn expires_versions(rule: &LifecycleRule) -> bool {
+    rule.is_enabled
+        && (rule.expire_days.is_some()
+            || rule.expire_at.is_some()
+            || rule.noncurrent_days.is_some())
 }
 
 fn no_rules(bucket: &Bucket) -> Error {

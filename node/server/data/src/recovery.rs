@@ -15,6 +15,7 @@ pub mod rebuild;
 pub mod self_repair;
 pub mod restored;
 pub mod survey;
+pub mod lost_changes;
 pub mod recovered_node;
 pub mod salvage;
 pub mod generations;
@@ -26,7 +27,8 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::Operation;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::{Consistency, Operation};
 use vaultaire_router::key_ring::KeyRing;
 use vaultaire_router::salvage::Salvager;
 use vaultaire_runtime::grpc::control::ControlPlane;
@@ -35,6 +37,7 @@ use vaultaire_runtime::{admin, handlers};
 use vaultaire_storage::registry::Registry;
 
 use crate::backends::sync::BackendSync;
+use crate::lifecycle;
 use crate::verify::tally::Tally;
 use crate::verify::{Event, Options, Verifier, VerifyContext};
 
@@ -90,8 +93,18 @@ async fn end_reconciliation(
     let adopted = Verifier::of_admin(&ctx.verify, options, events).adopt_epochs();
     let (adopted, ()) = tokio::join!(adopted, async { while ignored.recv().await.is_some() {} });
     adopted?;
+
+    // The lost changes may have removed a rule, or locked a version that a rule expires. Every recovery, restore and
+    // rollback resumes deletions here, so none can run such a rule unconfirmed.
+    let status = queries::cluster_status(ctx.proposer.catalog(), Consistency::Linearizable).await?;
+    let held_buckets = if status.unreconciled_since.is_some() && !request.has_all_changes {
+        lifecycle::hold_expirations(&ctx.proposer).await?
+    } else {
+        0
+    };
+
     ctx.control.propose("deletions", Operation::EndReconciliation).await?;
-    Ok(admin::LetUnknownGoResponse {})
+    Ok(admin::LetUnknownGoResponse { held_buckets })
 }
 
 /// Relinks the blobs that have moved, and counts the other findings.

@@ -36,6 +36,7 @@ use vaultaire_data::backup::keeper::{self, BackupKeeper, KeeperContext};
 use vaultaire_data::data::DataContext;
 use vaultaire_data::evacuation;
 use vaultaire_data::evacuation::worker::EvacuationWorker;
+use vaultaire_data::recovery::lost_changes::{self, LostChanges};
 use vaultaire_data::recovery::relink::{self, Relinker};
 use vaultaire_data::recovery::{RecoveryContext, generations};
 use vaultaire_data::region_clients::RegionClients;
@@ -168,6 +169,10 @@ pub fn spawn_all(
 
         "relink", relink::PAUSE, Relinker::default()
             => |relinker, node| relinker.step(&node.recovery, &node.context);
+        "lost-changes", lost_changes::PAUSE, LostChanges::default()
+            => |worker, WorkerParts { engine, context, data_dir, .. }| {
+                worker.step(context, &engine.backends.registry, &engine.cipher, data_dir)
+            };
 
         "verifications", verify::stored::PAUSE, () => |(), node| verify::stored::step(&node.recovery.verify);
         "evacuations", evacuation::worker::PAUSE, EvacuationWorker::new(Arc::clone(&parts.tiers))

@@ -6,14 +6,17 @@ use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::data_dir::succession::Succession;
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::journal::{self, handle::Journal};
 use vaultaire_cluster::peer::authority::Authority;
 use vaultaire_cluster::runtime::executor::Executor;
 use vaultaire_cluster::tables::Store;
-use vaultaire_proto::{NodeId, TimeMs};
+use vaultaire_proto::{GroupId, NodeId, TimeMs};
 use vaultaire_runtime::config::settings::Settings;
 
+use crate::backup::history;
 use crate::recovery::former_cluster::FormerCluster;
-use crate::recovery::sources::Sources;
+use crate::recovery::lost_changes::{NewerBackup, SurvivorState};
+use crate::recovery::sources::{Source, Sources};
 
 /// What a recovery will do.
 #[derive(Clone, Debug)]
@@ -24,14 +27,17 @@ pub struct RecoveryPlan {
     pub abandoned: Vec<(NodeId, String)>,
     /// When this node received its last change. What the others have acknowledged since is unknown.
     pub changed: TimeMs,
+    /// A backup on one of this node's backends with changes that the node has not received.
     pub newer_backup: Option<NewerBackup>,
+    /// The shared stores that could not be examined for one, each with the reason.
+    pub unexamined: Vec<String>,
 }
 
-/// A backup on one of this node's backends with changes that the node has not received.
-#[derive(Clone, Debug)]
-pub struct NewerBackup {
-    pub backend: String,
-    pub changed: TimeMs,
+impl RecoveryPlan {
+    /// Whether a restore on this node may lose less.
+    pub fn is_incomplete(&self) -> bool {
+        self.newer_backup.is_some() || !self.unexamined.is_empty()
+    }
 }
 
 /// A stopped node that can continue as the cluster alone.
@@ -60,7 +66,7 @@ impl QuorumRecovery {
             )));
         }
         let node = identity.node();
-        let Some(former) = read_rows(data_dir.path()).await? else {
+        let Some((former, survivor)) = read_metadata(data_dir.path(), node).await? else {
             return Err(Error::Unmet(format!(
                 "{path} has no metadata yet: recover another node, or restore a backup"
             )));
@@ -73,12 +79,15 @@ impl QuorumRecovery {
         }
         let authority = Authority::open(data_dir.path())?;
         former.ensure_silent(authority.as_ref(), node, &others, settings).await?;
+
+        let (newer_backup, unexamined) = newer_backup(&survivor, &former, settings).await;
         let plan = RecoveryPlan {
             node,
             generation: former.next_generation(settings, node).await?,
             abandoned: others.iter().map(|row| (row.id, row.name.clone())).collect(),
-            changed: former.changed,
-            newer_backup: newer_backup(&former, settings).await,
+            changed: survivor.changed(),
+            newer_backup,
+            unexamined,
         };
         Ok(Self { data_dir, plan })
     }
@@ -114,11 +123,14 @@ pub async fn begin(data_dir: &DataDir, settings: &Settings) -> Result<(), Error>
     let (Some(planned), Some(identity)) = (data_dir.succession()?, data_dir.identity()?) else {
         return Ok(());
     };
-    let Some(former) = read_rows(data_dir.path()).await? else { return Ok(()) };
+    let node = identity.node();
+    let Some((former, survivor)) = read_metadata(data_dir.path(), node).await? else {
+        return Ok(());
+    };
     if former.cluster.generation >= planned.generation {
         return Ok(());
     }
-    let (node, authority) = (identity.node(), Authority::open(data_dir.path())?);
+    let authority = Authority::open(data_dir.path())?;
     let own_address = settings.peer.as_ref().map(|peer| peer.advertise.as_str());
     // A restored node has the id of one that may still run elsewhere.
     let mut others = former.others(if planned.restored { NodeId(0) } else { node });
@@ -131,37 +143,87 @@ pub async fn begin(data_dir: &DataDir, settings: &Settings) -> Result<(), Error>
         )),
     })?;
     let generation = former.next_generation(settings, node).await?.max(planned.generation);
+
+    // After an interrupted start, the log may already have entries of the new generation.
+    if !planned.restored && !planned.begun {
+        survivor.save(data_dir.path())?;
+    }
     data_dir.begin_succession(Succession { generation, ..planned })
 }
 
-/// A node that was down or behind can be older than the backups that the others have stored meanwhile.
-async fn newer_backup(former: &FormerCluster, settings: &Settings) -> Option<NewerBackup> {
+/// A node that was down or behind can be older than the backups that the others have stored meanwhile. Also returns
+/// the shared stores that could not be examined.
+async fn newer_backup(
+    survivor: &SurvivorState,
+    former: &FormerCluster,
+    settings: &Settings,
+) -> (Option<NewerBackup>, Vec<String>) {
+    let cluster = former.cluster.cluster;
     let cipher = SecretCipher::open(&settings.secrets_path()).ok();
-    let sources = Sources::find(&settings.backends, former.cluster.cluster).await;
 
     let mut newer = Vec::new();
-    for source in &sources.examined {
-        if let Some(changed) = source.last_change(&former.cluster, cipher.as_ref()).await
-            && changed > former.changed
-        {
-            newer.push(NewerBackup { backend: source.backend.name().to_owned(), changed });
+    let mut unexamined = Vec::new();
+    for named in &settings.backends {
+        let Sources { examined, mut failures } =
+            Sources::find(std::slice::from_ref(named), cluster).await;
+        for Source { backend, .. } in &examined {
+            match survivor.newer_backup(backend, cluster, cipher.as_ref()).await {
+                Ok(found) => newer.extend(found),
+                Err(error) => failures.push(format!("{}: {error}", named.name)),
+            }
+        }
+
+        // The other nodes have stored nothing on this node's disks, so a failed one must not delay the recovery.
+        let is_known = former.backends.iter().any(|row| row.name == named.name);
+        if is_known && !named.kind().is_of_node() {
+            unexamined.extend(failures);
         }
     }
-    newer.into_iter().max_by_key(|backup| backup.changed)
+    (newer.into_iter().max_by_key(|backup| backup.changed), unexamined)
 }
 
-async fn read_rows(data_dir: &Path) -> Result<Option<FormerCluster>, Error> {
+async fn read_metadata(
+    data_dir: &Path,
+    node: NodeId,
+) -> Result<Option<(FormerCluster, SurvivorState)>, Error> {
+    let data_dir = data_dir.to_owned();
     let tables = data_dir.join("tables");
     if !tables.is_dir() {
         return Ok(None);
     }
+
     Executor::Threads
         .run_aside(move || {
             let store = Store::open(&tables)?;
-            let former = FormerCluster::read(&store);
+            let metadata = read_store(&store, &data_dir, node);
             store.close();
-            former
+            metadata
         })
         .await
         .map_err(|error| Error::engine("reading the tables", error))?
+}
+
+fn read_store(
+    store: &Store,
+    data_dir: &Path,
+    node: NodeId,
+) -> Result<Option<(FormerCluster, SurvivorState)>, Error> {
+    let Some(former) = FormerCluster::read(store)? else { return Ok(None) };
+
+    // The recovery commits the whole log, which after a crash is ahead of the tables. A restored node has none.
+    let owner = journal::Identity { cluster: former.cluster.cluster.0, node: node.0 };
+    let journal = Journal::inspect(&data_dir.join("journal"), owner).ok();
+
+    let mut changed_ms = Vec::new();
+    for group in 0..=former.cluster.shards {
+        let table = store.table(GroupId(group))?;
+        let in_table = history::of_table(&table)?;
+        let in_log = journal
+            .as_ref()
+            .and_then(|journal| history::in_log(journal, group, journal.state(group).last?.index));
+        changed_ms.push(in_table.stamped_at_ms.max(in_log.unwrap_or_default().stamped_at_ms));
+    }
+
+    let survivor = SurvivorState { generation: former.cluster.generation, changed_ms };
+    Ok(Some((former, survivor)))
 }

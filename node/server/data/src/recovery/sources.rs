@@ -8,10 +8,8 @@ use std::sync::Arc;
 use futures::future::join_all;
 use vaultaire_cluster::data_dir::identity;
 use vaultaire_cluster::data_dir::recovery_hints::COMPARE_WITH_RECOVERY;
-use vaultaire_cluster::data_dir::secrets::SecretCipher;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::row::ClusterRow;
-use vaultaire_proto::{ClusterId, TimeMs};
+use vaultaire_proto::ClusterId;
 use vaultaire_runtime::config::settings::{NamedBackend, Settings};
 use vaultaire_storage::backend::{Backend, BackendKind};
 use vaultaire_storage::config::BackendConfig;
@@ -22,7 +20,7 @@ use crate::backends::existing::{self, read_disk};
 use crate::backup::changes::{self, StoredObject};
 use crate::backup::file::Header;
 use crate::backup::mirror::{MirrorFile, failure};
-use crate::backup::{history, stored};
+use crate::backup::stored;
 
 /// How many of the newest full backups on each backend are considered.
 const BACKUPS_MAX: usize = 3;
@@ -91,26 +89,6 @@ impl Source {
 
         let increments = changes::list(&backend, &changes::prefix(cluster)).await?;
         Ok(Self { backend, backups, increments, mirrors: Vec::new(), failed_mirrors: Vec::new() })
-    }
-
-    /// The time of the last change in the backups of a catalog generation. An incremental backup follows every full
-    /// one, so the newest of them is enough.
-    pub async fn last_change(
-        &self,
-        cluster: &ClusterRow,
-        cipher: Option<&SecretCipher>,
-    ) -> Option<TimeMs> {
-        let prefix = format!("{}{}/", changes::prefix(cluster.cluster), cluster.generation);
-        let newest =
-            self.increments.iter().rfind(|object| object.key.as_str().starts_with(&prefix))?;
-
-        match changes::load(&self.backend, &newest.key, cipher).await {
-            Ok(Some(loaded)) => {
-                loaded.groups.iter().map(|group| TimeMs(history::end_of(group).stamped_at_ms)).max()
-            }
-            // A backup that cannot be read now may have any change up to its own time.
-            Ok(None) | Err(_) => Some(newest.taken_at),
-        }
     }
 }
 

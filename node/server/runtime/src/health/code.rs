@@ -121,6 +121,8 @@ codes! {
         "Run `vaultaire backup cloud on`, or accept the risk with `vaultaire backup cloud off`.";
     MetadataReplaced = "metadata_replaced", Warning,
         "Check its disk, and delete the directory that `vaultaire info` names.";
+    ChangesLost = "changes_lost", Warning,
+        "Repeat the revocations, legal holds, retentions and lifecycle changes of the period that `vaultaire info` names. Then run `vaultaire cluster reconcile`.";
     MovesSuspended = "moves_suspended", Error,
         "Fix the cause that the node's log gives with \"is suspended\", then run `vaultaire tier resume`.";
     MovesBlocked = "moves_blocked", Warning,

@@ -6,7 +6,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
 
 use crate::client::Target;
-use crate::client::reconcile::{Args, Found, Next};
+use crate::client::reconcile::{Args, Found, Next, held_rules_advice};
 use crate::output::{Output, dollars};
 
 pub async fn run(target: &Target, args: Args, output: Output) -> Result<(), Error> {
@@ -21,14 +21,19 @@ pub async fn run(target: &Target, args: Args, output: Output) -> Result<(), Erro
         true => Next::Decide,
         false => Next::Nothing,
     };
+    let mut held_buckets = 0;
     if let Some(unknown_max) = args.discard {
         found.ensure_listed(unknown_max)?;
         let accepted = admin::LetUnknownGoRequest {
             unknown_max: args.discard,
             unexamined_max: args.accept_loss.unwrap_or_default(),
             read_clouds: args.read_clouds,
+            has_all_changes: false,
         };
-        output.while_showing("checking all backends again", client.call(accepted)).await?;
+        let ended =
+            output.while_showing("checking all backends again", client.call(accepted)).await?;
+        held_buckets = ended.held_buckets;
+
         let info = client.call(admin::GetInfoRequest {}).await?;
         next = match info.deletions_paused_since_ms {
             Some(_) => Next::Resume,
@@ -48,8 +53,15 @@ pub async fn run(target: &Target, args: Args, output: Output) -> Result<(), Erro
         "unread_bytes": found.unread_bytes,
         "findings": found.listed,
         "deletions_wait": is_kept && args.discard.is_none(),
+        "held_buckets": held_buckets,
     });
-    output.print(&value, || found.text(next, &archive_advice(&found, args, restore_nano_usd)))
+    output.print(&value, || {
+        let text = found.text(next, &archive_advice(&found, args, restore_nano_usd));
+        match held_rules_advice(held_buckets) {
+            Some(advice) => format!("{text}\n\n{advice}"),
+            None => text,
+        }
+    })
 }
 
 fn archive_advice(found: &Found, args: Args, nano_usd: Option<i64>) -> String {

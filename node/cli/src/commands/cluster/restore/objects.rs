@@ -48,6 +48,8 @@ pub struct ObjectReport {
     /// The bytes that would have to be read from cloud backends to relink more copies.
     pub unread_bytes: u64,
     pub deletions_paused: bool,
+    /// Buckets whose lifecycle rules need confirmation.
+    pub held_buckets: u64,
     /// The first reasons why an object may be missing.
     pub notes: Vec<String>,
 }
@@ -118,9 +120,12 @@ async fn reconcile_and_salvage(
         && restored.doubts.is_empty()
         && !restored.has_new_keys;
     if is_settled {
-        client
-            .call(admin::LetUnknownGoRequest { unknown_max: Some(0), ..Default::default() })
-            .await?;
+        let request = admin::LetUnknownGoRequest {
+            unknown_max: Some(0),
+            has_all_changes: is_mirrored,
+            ..Default::default()
+        };
+        report.held_buckets = client.call(request).await?.held_buckets;
     }
     report.deletions_paused = !is_settled;
     Ok(report)

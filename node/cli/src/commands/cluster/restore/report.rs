@@ -5,6 +5,7 @@ use vaultaire_data::recovery::restored::Restored;
 use vaultaire_proto::row::AccessKey;
 
 use super::objects::ObjectReport;
+use crate::client::reconcile::held_rules_advice;
 use crate::output::{bytes, table, time};
 
 pub fn to_json(restored: &Restored, objects: Option<&ObjectReport>) -> Value {
@@ -203,6 +204,9 @@ fn next_steps(
         objects.is_none_or(|objects| objects.deletions_paused),
         "Garbage collection is paused until you have reviewed the unknown blobs: vaultaire cluster reconcile",
     );
+
+    let held_rules = objects.and_then(|objects| held_rules_advice(objects.held_buckets));
+    add_if(held_rules.is_some(), &held_rules.unwrap_or_default());
 
     // This comes last, because it lets a load balancer send clients to a restored site.
     add_if(
