@@ -97,6 +97,9 @@ impl Hosting {
 
         let days_needed = days_enough(inputs.book, &inputs.options.allowed(inputs.book));
         let is_short = inputs.book.tiers.len() > 1 && workload.days < days_needed;
+        let has_single_run = workload.forecast.has_single_run;
+        let is_unproven = is_short || has_single_run && inputs.book.tiers.len() > 1;
+
         let judge = Judge {
             assumptions: inputs.assumptions,
             advice: inputs.advice,
@@ -105,7 +108,8 @@ impl Hosting {
             nat_gateway_month_nanousd: estimator.nat_gateway_month(),
             inside_uploads_month_nanousd: estimator.inside_uploads_month(),
             is_log_too_short: workload.days < MOVE_DAYS_MIN,
-            staying_floor_nanousd: is_short.then(|| estimator.coldest_class_cost()),
+            staying_floor_nanousd: is_unproven.then(|| estimator.coldest_class_cost()),
+            has_single_run,
         };
 
         let mut options = estimator.provider_features(days_needed);

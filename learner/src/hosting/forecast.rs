@@ -5,7 +5,7 @@
 //! ```text
 //! recurrence  bytes by day -> the period that repeats      lifetimes  deletions -> how long versions are kept
 //! turnover    a log -> both, for each group of versions    timeline   charges and bytes -> their monthly sums
-//! reads       the reads of a version -> what they cost in its storage classes
+//! reads       the reads that uploads renew -> their cost   rereads    the reads of other versions -> the same
 //! ```
 
 pub mod recurrence;
@@ -13,6 +13,7 @@ mod lifetimes;
 mod turnover;
 mod timeline;
 pub mod reads;
+mod rereads;
 
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Ticks};
@@ -24,6 +25,7 @@ use crate::bill::stored::{Replay, StoredVersion};
 use crate::error::Error;
 use crate::hosting::charges::{MONTH_DAYS, MONTH_S};
 use crate::hosting::destination::Destination;
+use crate::hosting::forecast::rereads::{RereadMeter, Rereads};
 use crate::hosting::forecast::timeline::{CostMeter, Series, Timeline, WHOLE};
 use crate::hosting::forecast::turnover::Turnover;
 use crate::hosting::providers;
@@ -31,7 +33,7 @@ use crate::hosting::quantities::{Uploads, parts};
 use crate::lifecycle::{Lifecycle, steps_from_start};
 use crate::objects::history::{self, Life, TierStep, Window};
 use crate::objects::points::end_of_day;
-use crate::pricing::{Mover, Prices, charge_moves};
+use crate::pricing::{Itinerary, Mover, Prices, charge_moves};
 
 /// The inputs that all threads share.
 pub struct Forecaster<'a> {
@@ -55,13 +57,20 @@ pub struct BucketRules<'a> {
 /// The sums of one thread.
 #[derive(Clone, Default)]
 pub struct ForecastSums {
-    staying: Vec<Series>,
-    backlogs: Vec<ExactAmount>,
+    staying: Vec<StayingSums>,
     coldest: Series,
     stored: Series,
     retained: Series,
     uploads: UploadSums,
     stores: Vec<StoreSums>,
+}
+
+#[derive(Clone, Default)]
+struct StayingSums {
+    unread: Series,
+    reread_fees: Series,
+    frequent_access: Series,
+    backlog: ExactAmount,
 }
 
 #[derive(Clone, Default)]
@@ -80,11 +89,8 @@ struct UploadSums {
 }
 
 pub struct Forecast {
-    /// What each way of staying charges for storage, uploads and transitions, if nothing is read.
-    pub staying_nanousd: Vec<Monthly>,
-    /// The fees of the transitions that are due as soon as its rules take effect. The costs above include them.
-    pub backlogs_nanousd: Vec<i128>,
-    /// The same charges if all versions moved to the cheapest class at once.
+    pub staying: Vec<StayingForecast>,
+    /// The charges without reads if all versions moved to the cheapest class at once.
     pub coldest_nanousd: Monthly,
     /// One copy of all versions after a move, and what backups retain in addition.
     pub stored_bytes: Monthly,
@@ -92,6 +98,18 @@ pub struct Forecast {
     pub uploads: Uploads,
     /// For each destination.
     pub stores: Vec<StoreForecast>,
+    /// Whether it repeats a job of which the log has one run.
+    pub has_single_run: bool,
+}
+
+pub struct StayingForecast {
+    /// Storage, uploads and transitions, if nothing is read.
+    pub unread_nanousd: Monthly,
+    /// What the reads of the versions that no upload renews add to that: in fees, and by frequent access.
+    pub reread_fees_nanousd: Vec<f64>,
+    pub frequent_access_nanousd: Vec<f64>,
+    /// The fees of the transitions that are due as soon as the rules take effect. The first month includes them.
+    pub backlog_nanousd: i128,
 }
 
 pub struct StoreForecast {
@@ -116,6 +134,7 @@ struct Outcome<'v> {
     is_upload: bool,
     /// Its probability, or for an upload its number in a day, in parts of [`WHOLE`].
     weight: i128,
+    rereads: Option<&'v Rereads>,
 }
 
 impl<'a> Forecaster<'a> {
@@ -140,11 +159,15 @@ impl<'a> Forecaster<'a> {
 
     pub fn empty_sums(&self, ways_of_staying: usize) -> ForecastSums {
         ForecastSums {
-            staying: vec![Series::default(); ways_of_staying],
-            backlogs: vec![ExactAmount::ZERO; ways_of_staying],
+            staying: vec![StayingSums::default(); ways_of_staying],
             stores: vec![StoreSums::default(); self.destinations.len()],
             ..ForecastSums::default()
         }
+    }
+
+    /// Whether later uploads are read in place of a version. Otherwise this forecast has the cost of its reads.
+    pub fn is_renewed(&self, version: &StoredVersion<'_>) -> bool {
+        self.turnover.is_renewed(version)
     }
 
     pub fn add(
@@ -159,12 +182,16 @@ impl<'a> Forecaster<'a> {
             return;
         }
 
+        let is_reread = !version.life.reads.is_empty() && !self.is_renewed(version);
+        let rereads = is_reread.then(|| Rereads::of(&version.life, self.replay.window)).flatten();
+
         self.turnover.each_outcome(version, |version, probability| {
             let outcome = |origin_s, is_upload, share: f64| Outcome {
                 version,
                 origin_s,
                 is_upload,
                 weight: (share * WHOLE as f64).round() as i128,
+                rereads: rereads.as_ref().filter(|_| !is_upload),
             };
 
             if !version.life.has_ended {
@@ -185,11 +212,13 @@ impl<'a> Forecaster<'a> {
         rules: BucketRules<'_>,
         cards: &[ObjectPrices],
     ) {
-        for (index, rules) in rules.staying.iter().enumerate() {
-            let timeline = outcome.part_of(&mut sums.staying[index]);
-            sums.backlogs[index] += self.charge(timeline, outcome, rules, cards);
+        for (own, rules) in sums.staying.iter_mut().zip(rules.staying) {
+            self.add_staying(own, outcome, rules, cards);
         }
-        self.charge(outcome.part_of(&mut sums.coldest), outcome, rules.coldest, cards);
+
+        let (life, itinerary) = self.under(outcome, rules.coldest);
+        let mut meter = self.meter(outcome, &mut sums.coldest);
+        charge_moves(Mover::Provider, self.prices(cards), &life, &itinerary, &mut meter);
 
         let size_bytes = outcome.version.life.size_bytes;
         let end_s = self.end_s(outcome, rules.moved);
@@ -212,33 +241,66 @@ impl<'a> Forecaster<'a> {
         }
     }
 
-    /// Charges a version at the current provider. Returns the weighted fee of a transition that is due at once.
-    fn charge(
+    fn add_staying(
         &self,
-        timeline: &mut Timeline,
+        sums: &mut StayingSums,
         outcome: &Outcome<'_>,
         rules: &Lifecycle,
         cards: &[ObjectPrices],
-    ) -> ExactAmount {
-        let Outcome { version, origin_s, is_upload, weight } = *outcome;
-        let book = self.replay.book;
+    ) {
+        let (life, itinerary) = self.under(outcome, rules);
+        let prices = self.prices(cards);
+        charge_moves(
+            Mover::Provider,
+            prices,
+            &life,
+            &itinerary,
+            &mut self.meter(outcome, &mut sums.unread),
+        );
+
+        let at_once = itinerary.steps.iter().find(|step| step.at_s == end_of_day(outcome.origin_s));
+        if let Some(step) = at_once.filter(|_| !outcome.is_upload) {
+            sums.backlog += cards[step.tier].transition.times(outcome.weight);
+        }
+
+        if let Some(rereads) = outcome.rereads {
+            let mut meter = RereadMeter {
+                fees: self.meter(outcome, &mut sums.reread_fees),
+                frequent_access: self.meter(outcome, &mut sums.frequent_access),
+                rereads,
+                cards,
+                present: life.present.unwrap_or(prices.book.hot),
+            };
+            charge_moves(Mover::Provider, prices, &life, &itinerary, &mut meter);
+        }
+    }
+
+    fn meter<'s>(&self, outcome: &Outcome<'_>, series: &'s mut Series) -> CostMeter<'s> {
+        CostMeter::new(outcome.part_of(series), self.replay.book, outcome.origin_s, outcome.weight)
+    }
+
+    fn prices<'p>(&'p self, cards: &'p [ObjectPrices]) -> Prices<'p> {
+        Prices { book: self.replay.book, ticks: &self.ticks, cards, egress_byte: ExactAmount::ZERO }
+    }
+
+    /// A version at the current provider, without its reads.
+    fn under(&self, outcome: &Outcome<'_>, rules: &Lifecycle) -> (Life, Itinerary) {
+        let Outcome { version, origin_s, is_upload, .. } = *outcome;
         let life = self.unread_life(outcome, self.end_s(outcome, rules));
 
         // The idle time and the minimum storage duration count from the last move.
         let entered_s = version.course.entered_s().unwrap_or(version.life.created_s);
         let entered = life.present.filter(|_| !is_upload);
-        let entered = entered.map(|tier| TierStep { at_s: entered_s.min(origin_s - 1), tier });
+        let entered =
+            entered.map(|tier| TierStep { at_s: entered_s.min(origin_s.saturating_sub(1)), tier });
 
         let due = self.replay.due_steps(version, rules, origin_s);
-        let steps = Vec::from_iter(entered.into_iter().chain(steps_from_start(book, &life, due)));
-        let at_once = steps.iter().find(|step| !is_upload && step.at_s == end_of_day(origin_s));
-        let backlog = at_once.map_or(ExactAmount::ZERO, |step| cards[step.tier].transition);
-
-        let prices = Prices { book, ticks: &self.ticks, cards, egress_byte: ExactAmount::ZERO };
-        let mut meter = CostMeter::new(timeline, book, origin_s, weight);
-        charge_moves(Mover::Provider, prices, &life, &steps.into(), &mut meter);
-
-        backlog.times(weight)
+        let steps = Vec::from_iter(entered.into_iter().chain(steps_from_start(
+            self.replay.book,
+            &life,
+            due,
+        )));
+        (life, steps.into())
     }
 
     /// The part of a version's life that the forecast covers.
@@ -335,16 +397,25 @@ impl<'a> Forecaster<'a> {
             disk_bytes: bytes(&store.on_disks),
             uploads: store.uploads.per_month(),
         });
-        let backlogs = sums.backlogs.iter().map(|backlog| backlog_nanousd(book, *backlog));
+
+        let costs = |series: &Series| series.costs(book, self.months);
+        let staying = sums.staying.iter().map(|own| {
+            Ok(StayingForecast {
+                unread_nanousd: costs(&own.unread),
+                reread_fees_nanousd: costs(&own.reread_fees).existing,
+                frequent_access_nanousd: costs(&own.frequent_access).existing,
+                backlog_nanousd: backlog_nanousd(book, own.backlog)?,
+            })
+        });
 
         Ok(Forecast {
-            staying_nanousd: sums.staying.iter().map(|own| own.costs(book, self.months)).collect(),
-            backlogs_nanousd: backlogs.collect::<Result<_, _>>()?,
-            coldest_nanousd: sums.coldest.costs(book, self.months),
+            staying: staying.collect::<Result<_, Error>>()?,
+            coldest_nanousd: costs(&sums.coldest),
             stored_bytes: bytes(&sums.stored),
             retained_bytes: bytes(&sums.retained),
             uploads: sums.uploads.per_month(),
             stores: stores.collect(),
+            has_single_run: self.turnover.has_single_run(),
         })
     }
 }
@@ -362,10 +433,10 @@ impl Outcome<'_> {
 impl ForecastSums {
     pub fn merge(&mut self, other: &Self) {
         for (own, theirs) in self.staying.iter_mut().zip(&other.staying) {
-            own.merge(theirs);
-        }
-        for (own, theirs) in self.backlogs.iter_mut().zip(&other.backlogs) {
-            *own += *theirs;
+            own.unread.merge(&theirs.unread);
+            own.reread_fees.merge(&theirs.reread_fees);
+            own.frequent_access.merge(&theirs.frequent_access);
+            own.backlog += theirs.backlog;
         }
 
         self.coldest.merge(&other.coldest);

@@ -1,14 +1,17 @@
 //! What is stored and transferred in one month: in an average month of a log, or in a month of its forecast. Each
 //! hosting option has one function that prices such a month.
 
+use vaultaire_proto::money::NanoUsd;
+use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::hosting::charges::{MONTH_DAYS, amount};
+use crate::hosting::charges::{MONTH_DAYS, amount, rent};
 use crate::hosting::option::Costs;
 use crate::hosting::quantities::{Quantities, Spans, Uploads};
 use crate::hosting::scenarios::Demand;
 use crate::hosting::workload::Workload;
 use crate::hosting::{Inputs, providers};
+use crate::pricing::idle_price;
 use crate::report::ByKind;
 
 pub struct Load<'a> {
@@ -83,19 +86,22 @@ impl<'a> Load<'a> {
 
         let data_share = stored_bytes / workload.stored_bytes().max(1.0);
         let trend = if do_reads_follow_data { data_share } else { 1.0 };
-        let read_share = read_share * trend;
 
-        let staying =
-            workload.features.iter().zip(&forecast.staying_nanousd).map(|(own, unread)| {
-                // Reads cannot keep data in a frequent access tier once it is gone.
-                let for_reads =
-                    own.reads.storage_nanousd(inputs.book, month) * read_share.min(data_share);
-                Costs {
-                    storage_nanousd: amount(unread.at(month, upload_share) + for_reads),
-                    requests_nanousd: amount(own.reads.fees_nanousd * read_share),
-                    ..Costs::default()
-                }
-            });
+        // A version that is not renewed takes its reads with it when it ends.
+        let staying = workload.features.iter().zip(&forecast.staying).map(|(logged, own)| {
+            let fees = logged.reads.fees_nanousd * trend + own.reread_fees_nanousd[month];
+            let in_use = logged.reads.storage_nanousd(inputs.book, month) * trend
+                + own.frequent_access_nanousd[month];
+            let frequent_access = with_more_reads(inputs.book, in_use, stored_bytes, read_share);
+
+            Costs {
+                storage_nanousd: amount(
+                    own.unread_nanousd.at(month, upload_share) + frequent_access,
+                ),
+                requests_nanousd: amount(fees * read_share),
+                ..Costs::default()
+            }
+        });
         let stores = forecast.stores.iter().zip(&workload.destinations);
         let stores = stores.map(|(store, (_, split))| StoreLoad {
             billed_bytes: store.billed_bytes.at(month, upload_share),
@@ -105,7 +111,7 @@ impl<'a> Load<'a> {
         });
 
         Self {
-            read_share,
+            read_share: read_share * trend,
             outside_read_share: outside_read_share * trend,
             uploads: forecast.uploads.times(upload_share),
             stored_bytes,
@@ -114,6 +120,17 @@ impl<'a> Load<'a> {
             stores: stores.collect(),
         }
     }
+}
+
+/// Scales what frequent access costs. More reads add ever less, because they meet data that is already in that tier.
+fn with_more_reads(book: &Book, cost_nanousd: f64, stored_bytes: f64, read_share: f64) -> f64 {
+    let lowerings = book.tiers.iter().map(|tier| NanoUsd(tier.storage.0 - idle_price(tier).0));
+    let limit = rent(book, lowerings.max().unwrap_or_default(), stored_bytes);
+
+    if read_share <= 1.0 || cost_nanousd >= limit {
+        return cost_nanousd * read_share.min(1.0);
+    }
+    limit * (1.0 - (1.0 - cost_nanousd / limit).powf(read_share))
 }
 
 /// The storage and requests in an average month of a bill for the whole log. Its egress is left out, so that all options

@@ -1,10 +1,12 @@
 //! Finds the ways in which the months after a log may differ much from the expected ones. A change has a price, so it
 //! must not lose in any of them.
 
+use std::ops::Range;
+
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::hosting::forecast::Forecast;
-use crate::hosting::forecast::recurrence::{BytesByDay, burst_days, recent_days};
+use crate::hosting::forecast::recurrence::{BytesByDay, burst_days, period_days_min, recent_days};
 use crate::objects::history::{Life, Window};
 use crate::text::{days, size};
 
@@ -16,6 +18,14 @@ const GROWING_SHARE: f64 = 0.9;
 
 /// The reads of this time stand for those after data has moved to colder classes.
 const LAST_DAYS: u64 = 14;
+
+/// A day of a scan reads more than this multiple of the median day, and at least this part of the largest.
+const SCAN_TIMES: u128 = 3;
+const SCAN_DAY_PART: u128 = 4;
+
+/// Scans matter if they read this share of the stored data, and may be this much more frequent than the log's average.
+const SCANNED_SHARE_MIN: f64 = 0.1;
+const MORE_SCANS_MIN: f64 = 1.1;
 
 #[derive(Clone, Debug)]
 pub struct Scenario {
@@ -102,7 +112,8 @@ pub fn others(storage: Storage<'_>, downloads: &Downloads, window: Window) -> Ve
         [no_growth(storage), more_reads(storage), archived(storage, downloads, window)];
     let mut scenarios = Vec::from_iter(of_storage.into_iter().flatten());
 
-    for (share, reason) in read_drops(&downloads.all, window) {
+    let more_scans = more_scans(&downloads.all, storage.average_bytes, window);
+    for (share, reason) in read_drops(&downloads.all, window).chain(more_scans) {
         scenarios.push(Scenario { demand: expected.with_read_share(share), reason });
     }
 
@@ -152,7 +163,7 @@ fn archived(storage: Storage<'_>, downloads: &Downloads, window: Window) -> Opti
     let expected_bytes = forecast.stored_bytes.average(1.0);
     let is_renewed = forecast.stored_bytes.average(0.0) < expected_bytes * NOTABLE_SHARE;
 
-    let price = forecast.staying_nanousd[0].average(1.0) / expected_bytes;
+    let price = forecast.staying[0].unread_nanousd.average(1.0) / expected_bytes;
     let price_share = price / (month_nanousd / average_bytes);
 
     (price_share < NOTABLE_SHARE && !is_renewed).then(|| {
@@ -215,4 +226,40 @@ fn without_burst(by_day: &BytesByDay, window: Window) -> Option<(f64, String)> {
         );
         (1.0 - burst_bytes as f64 / all_bytes as f64, reason)
     })
+}
+
+/// A log with few runs of a periodic scan may end just before another, and so understate their rate.
+fn more_scans(by_day: &BytesByDay, stored_bytes: f64, window: Window) -> Option<(f64, String)> {
+    let log_days = window.day_numbers();
+    let mut daily =
+        Vec::from_iter(log_days.clone().map(|day| by_day.get(&day).copied().unwrap_or(0)));
+    daily.sort_unstable();
+
+    let bytes_min =
+        (daily[daily.len() / 2] * SCAN_TIMES).max(daily[daily.len() - 1] / SCAN_DAY_PART);
+    let mut scans: Vec<Range<u64>> = Vec::new();
+    let mut scanned_bytes = 0.0;
+    for (day, bytes) in by_day.iter().filter(|(_, bytes)| **bytes > bytes_min) {
+        scanned_bytes += *bytes as f64;
+        match scans.last_mut().filter(|scan| *day < scan.end + burst_days(&log_days) / 2) {
+            Some(scan) => scan.end = day + 1,
+            None => scans.push(*day..day + 1),
+        }
+    }
+
+    let (first, last) = scans.first().zip(scans.last())?;
+    let period_days = match scans.len() as u64 - 1 {
+        0 => period_days_min(first, &log_days),
+        gaps => (last.start - first.start) / gaps,
+    };
+
+    // Scans that began or ended during the log have no period that fits all of it.
+    let fits = (first.start.saturating_sub(log_days.start))
+        .max(log_days.end.saturating_sub(last.end))
+        <= period_days;
+    let share = window.days() as f64 / (scans.len() as u64 * period_days) as f64;
+
+    (fits && share >= MORE_SCANS_MIN && scanned_bytes >= stored_bytes * SCANNED_SHARE_MIN).then(
+        || (share, format!("the largest reads of the log may recur every {}", days(period_days))),
+    )
 }

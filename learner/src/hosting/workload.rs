@@ -194,6 +194,8 @@ impl<'a> Scan<'a> {
             moved: &self.moved_rules[bucket],
         };
 
+        let has_renewed_reads =
+            !version.life.reads.is_empty() && self.forecaster.is_renewed(version);
         for (rules, own) in rules.staying.iter().zip(&mut sums.features) {
             let Some(replayed) = replay.under(version, rules) else { continue };
             charge_moves(
@@ -204,7 +206,7 @@ impl<'a> Scan<'a> {
                 &mut own.ledger,
             );
 
-            if !replayed.life.reads.is_empty() {
+            if has_renewed_reads {
                 let due = replay.due_steps(version, rules, replayed.life.from_s);
                 own.reads.add(prices, &replayed, &due, self.survey.window);
             }

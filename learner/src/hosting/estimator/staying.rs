@@ -14,7 +14,7 @@ use crate::text::days;
 impl Estimator<'_> {
     /// The first option is to change nothing. Only a log of `days_needed` shows what the age rule costs.
     pub fn provider_features(&self, days_needed: u64) -> Vec<HostingOption> {
-        let backlogs = &self.workload.forecast.backlogs_nanousd;
+        let backlog = |index: usize| self.workload.forecast.staying[index].backlog_nanousd;
 
         let options = self.workload.features.iter().enumerate().map(|(index, found)| {
             let (name, description) = self.describe(found.feature);
@@ -22,7 +22,7 @@ impl Estimator<'_> {
 
             HostingOption {
                 objection: self.feature_objection(found.feature, days_needed),
-                transition_fee_nanousd: (backlogs[index] - backlogs[0]).max(0),
+                transition_fee_nanousd: (backlog(index) - backlog(0)).max(0),
                 ..HostingOption::new(name, description, Kind::Feature(found.feature), estimate)
             }
         });

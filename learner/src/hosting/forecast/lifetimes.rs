@@ -51,7 +51,8 @@ pub struct PhaseSums {
     old_ended: BytesByDay,
     /// The old phases that outlast the log, by age. Those of unknown age are at `u64::MAX`.
     old_bytes: BTreeMap<u64, u128>,
-    has_ended_any: bool,
+    ended_bytes: u128,
+    remaining_bytes: u128,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -117,7 +118,8 @@ impl PhaseSums {
         let age_days = age_s.map_or(u64::MAX, |age_s| age_s / DAY_S);
         let is_young = age_days < time.old_from_days();
         let is_ended = matches!(phase.end, PhaseEnd::ByClient(_));
-        self.has_ended_any |= is_ended;
+        self.ended_bytes += if is_ended { bytes } else { 0 };
+        self.remaining_bytes += if phase.end == PhaseEnd::AfterLog { bytes } else { 0 };
 
         if let Some((start_s, age_s)) = phase.start_s.zip(age_s).filter(|_| is_new) {
             *self.begun.entry(start_s / DAY_S).or_default() += bytes;
@@ -139,7 +141,8 @@ impl PhaseSums {
     }
 
     pub fn merge(&mut self, other: &Self) {
-        self.has_ended_any |= other.has_ended_any;
+        self.ended_bytes += other.ended_bytes;
+        self.remaining_bytes += other.remaining_bytes;
 
         for (own, theirs) in [
             (&mut self.begun, &other.begun),
@@ -159,18 +162,22 @@ impl PhaseSums {
         }
     }
 
-    pub fn has_ended_any(&self) -> bool {
-        self.has_ended_any
+    /// What clients have ended.
+    pub fn ended_bytes(&self) -> u128 {
+        self.ended_bytes
     }
 
-    /// `begun_per_day` is the rate at which phases will begin. `undated_bytes` are of versions from before the log that
-    /// clients ended at unknown times. None: clients end no version.
+    /// `begins` says which phases will begin again. `undated_bytes` are of versions from before the log that clients
+    /// ended at unknown times. None: clients end no version.
     pub fn lifetimes(
         &self,
-        begun_per_day: f64,
+        begins: Option<&Recurrence>,
         undated_bytes: f64,
         time: LogTime,
     ) -> Option<Lifetimes> {
+        let begun_per_day = begins.map_or(0.0, |begins| begins.bytes_per_day(&self.begun));
+        let has_single_run = begins.is_some_and(Recurrence::has_single_run);
+
         let mut lifetimes = Lifetimes {
             young: self.young_endings(),
             old_from_s: time.old_from_days() * DAY_S,
@@ -182,7 +189,8 @@ impl PhaseSums {
             if ended_per_day > young * TOLERANCE { ended_per_day - young } else { 0.0 }
         };
 
-        let recurrence = Recurrence::of(&self.old_ended, &time.days(), self.single_burst(time));
+        let single = if has_single_run { SingleBurst::Recurs } else { self.single_burst(time) };
+        let recurrence = Recurrence::of(&self.old_ended, &time.days(), single);
         let dated = recurrence.map_or(0.0, |recurrence| {
             beyond_young(recurrence.bytes_per_day(&self.old_ended), &recurrence.days)
         });
@@ -193,7 +201,15 @@ impl PhaseSums {
         let ended_per_day = dated + undated.min(replaced);
 
         if ended_per_day > 0.0 {
-            lifetimes.old = self.old_lifetime(ended_per_day, lifetimes.old_from_s);
+            // Right after a run, the stock of old versions is below its average, whereas that of all versions is not.
+            let old_from_s = lifetimes.old_from_s as f64;
+            let lifetime_s = |bytes: u128| bytes as f64 / ended_per_day * DAY_S as f64;
+            let age_s = if has_single_run {
+                lifetime_s(self.remaining_bytes)
+            } else {
+                old_from_s + lifetime_s(self.old_bytes.values().sum())
+            };
+            lifetimes.old = self.old_lifetime(age_s, old_from_s);
         }
         (ended_per_day > 0.0 || !lifetimes.young.is_empty()).then_some(lifetimes)
     }
@@ -229,24 +245,21 @@ impl PhaseSums {
         endings
     }
 
-    fn old_lifetime(&self, ended_per_day: f64, old_from_s: u64) -> OldLifetime {
+    /// `age_s` is the mean lifetime.
+    fn old_lifetime(&self, age_s: f64, old_from_s: f64) -> OldLifetime {
         let bytes_from = |age_s: f64| {
             let older = self.old_bytes.range(age_s as u64 / DAY_S..);
             older.map(|(_, bytes)| *bytes as f64).sum::<f64>()
         };
 
-        let stock_bytes = bytes_from(0.0);
-        let mean_s = stock_bytes / ended_per_day * DAY_S as f64;
-        let age_s = old_from_s as f64 + mean_s;
-
         // A growing archive with rare deletions has no overdue version either, but none near that age.
         let is_reached = bytes_from(age_s / TOLERANCE) > 0.0;
-        let is_kept_to = bytes_from(age_s * TOLERANCE) <= stock_bytes * OVERDUE_SHARE_MAX;
+        let is_kept_to = bytes_from(age_s * TOLERANCE) <= bytes_from(0.0) * OVERDUE_SHARE_MAX;
 
-        if is_reached && is_kept_to {
+        if is_reached && is_kept_to || age_s <= old_from_s {
             OldLifetime::Fixed { age_s: age_s as u64 }
         } else {
-            OldLifetime::Exponential { mean_s }
+            OldLifetime::Exponential { mean_s: age_s - old_from_s }
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Prices the reads of a log under some rules, as the basis of their cost after it. Besides its fees, a read keeps an
-//! object in the frequent access tier of a class such as Intelligent-Tiering.
+//! Prices the reads of versions whose place later uploads will take, so that the same reads recur at the same ages.
+//! Besides its fees, a read keeps an object in the frequent access tier of a class such as Intelligent-Tiering.
 
 use std::ops::Range;
 

@@ -42,7 +42,7 @@ pub struct CostMeter<'a> {
     timeline: &'a mut Timeline,
     origin_s: u64,
     weight: i128,
-    ticks_per_s: i128,
+    pub ticks_per_s: i128,
 }
 
 impl Series {

@@ -5,7 +5,7 @@
 //! matters more than their bytes.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::f64::consts::GOLDEN_RATIO;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -26,6 +26,9 @@ use crate::provider::Provider;
 /// For smaller versions, one outcome each averages out.
 const OUTCOMES_MAX: u32 = 8;
 const LARGE_PART: u128 = 10_000;
+
+/// A group with a smaller part of all bytes does not make the forecast uncertain.
+const NOTABLE_PART: u128 = 10;
 
 pub struct Turnover<'a> {
     survey: &'a Survey<'a>,
@@ -63,6 +66,8 @@ struct Observed {
 struct Habits {
     bytes: u128,
     uploads: Option<Recurrence>,
+    /// The days with far more uploads than will recur.
+    exceptional_days: BTreeSet<u64>,
     current: Option<Lifetimes>,
     noncurrent: Option<Lifetimes>,
     /// Whether clients delete by version ID, which leaves no noncurrent version.
@@ -215,6 +220,24 @@ impl<'a> Turnover<'a> {
         uploads.repetitions_per_day(version.life.created_s / DAY_S)
     }
 
+    /// Whether later uploads will take the place of a version, and be read as it is.
+    pub fn is_renewed(&self, version: &StoredVersion<'_>) -> bool {
+        let Some(habits) = self.habits(version) else { return false };
+        let is_exceptional = habits.exceptional_days.contains(&(version.life.created_s / DAY_S));
+
+        habits.uploads.is_some() && !(version.life.is_new && is_exceptional)
+    }
+
+    /// Whether a notable part of the data is taken to be replaced by a job of which the log has one run.
+    pub fn has_single_run(&self) -> bool {
+        let is_single =
+            |habits: &&Habits| habits.uploads.as_ref().is_some_and(Recurrence::has_single_run);
+        let single_bytes: u128 =
+            self.groups.values().filter(is_single).map(|habits| habits.bytes).sum();
+
+        single_bytes * NOTABLE_PART > self.groups.values().map(|habits| habits.bytes).sum()
+    }
+
     /// Calls `each` with the version as clients may end it, and with the probability of that.
     pub fn each_outcome(
         &self,
@@ -343,31 +366,29 @@ impl Observed {
     }
 
     fn habits(&self, time: LogTime) -> Habits {
-        // A short log has one run of a monthly job. If nothing ever ends, that is more likely an initial load.
-        let has_turnover =
-            self.has_expiring_uploads || self.current.has_ended_any() || self.vanished > 0;
-        let single = if has_turnover && time.duration_days() < TWO_MONTHS_DAYS {
-            SingleBurst::Recurs
-        } else {
-            SingleBurst::IsUnique
-        };
-
-        let recurrence = |sums: &PhaseSums| Recurrence::of(&sums.begun, &time.days(), single);
-        let lifetimes = |sums: &PhaseSums, undated_bytes| {
-            let begun_per_day = recurrence(sums).map_or(0.0, |own| own.bytes_per_day(&sums.begun));
-            sums.lifetimes(begun_per_day, undated_bytes, time)
-        };
-
-        let uploaded_bytes: u128 = self.current.begun.values().sum();
-        let mean_bytes = uploaded_bytes as f64 / self.uploads.max(1) as f64;
+        let uploaded_bytes = self.current.begun.values().sum::<u128>() as f64;
+        let mean_bytes = uploaded_bytes / self.uploads.max(1) as f64;
         let vanished_bytes =
             self.vanished.saturating_sub(self.vanished_with_size) as f64 * mean_bytes;
+        let ended_bytes = self.current.ended_bytes() as f64 + vanished_bytes;
+
+        // A burst is an initial load unless it replaces other data, or a short log cannot show that it does.
+        let has_turnover = self.has_expiring_uploads || ended_bytes > 0.0;
+        let may_be_monthly = has_turnover && time.duration_days() < TWO_MONTHS_DAYS;
+        let is_job = may_be_monthly || ended_bytes * 2.0 >= uploaded_bytes;
+        let single = if is_job { SingleBurst::Recurs } else { SingleBurst::IsUnique };
+
+        let uploads = Recurrence::of(&self.current.begun, &time.days(), single);
+        let replacements = Recurrence::of(&self.noncurrent.begun, &time.days(), single);
+        let exceptional_days =
+            uploads.as_ref().map(|own| own.exceptional_days(&self.current.begun));
 
         Habits {
             bytes: self.bytes,
-            uploads: recurrence(&self.current),
-            current: lifetimes(&self.current, vanished_bytes),
-            noncurrent: lifetimes(&self.noncurrent, 0.0),
+            current: self.current.lifetimes(uploads.as_ref(), vanished_bytes, time),
+            noncurrent: self.noncurrent.lifetimes(replacements.as_ref(), 0.0, time),
+            uploads,
+            exceptional_days: exceptional_days.unwrap_or_default(),
             removes_versions: self.removed_bytes as f64 + vanished_bytes
                 > self.replaced_bytes as f64,
             rewrites_keys: self.superseded_bytes * 3 > self.noncurrent_bytes,

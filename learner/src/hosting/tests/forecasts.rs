@@ -217,22 +217,97 @@ fn reads_keep_objects_in_the_frequent_access_tier() {
                 daily_from(1 + number as u64 % interval).step_by(interval as usize).collect();
         }
 
-        let storage = |hosting: &Hosting, month_nanousd: i128| {
-            (month_nanousd - find(hosting, option::STAY).costs.egress_nanousd) as f64
-        };
-        let actual = actual(&objects, &[]);
-        let expected = storage(&actual, find(&actual, option::INTELLIGENT_TIERING).month_nanousd);
-
-        let forecast = forecast(&objects, &[], 100);
-        let found = storage(
-            &forecast,
-            find(&forecast, option::INTELLIGENT_TIERING).ranked_cost_nanousd / 36,
-        );
+        let (found, expected) = staying_months(&objects, &[], 100, option::INTELLIGENT_TIERING);
         assert!(
             (found / expected - 1.0).abs() < 0.05,
             "every {interval} days: {found}, not {expected}"
         );
     }
+}
+
+/// What a way of staying costs in an average month without egress: by the forecast, and really.
+fn staying_months(objects: &[Object], rules: &[Value], log_days: u64, name: &str) -> (f64, f64) {
+    let forecast = forecast(objects, rules, log_days);
+    let forecast = find(&forecast, name);
+    let actual = actual(objects, rules);
+    let actual = find(&actual, name);
+
+    (
+        (forecast.ranked_cost_nanousd / 36 - forecast.costs.egress_nanousd) as f64,
+        (actual.month_nanousd - actual.costs.egress_nanousd) as f64,
+    )
+}
+
+#[test]
+fn a_recent_data_set_is_read_on_its_schedule_in_whichever_class_it_reaches() {
+    for (age, interval) in [(80, 28), (60, 7), (85, 14)] {
+        let mut data_set = archive(END_DAY - age);
+        data_set.truncate(100);
+        for object in &mut data_set {
+            object.read_ages = (interval..RANKING_DAYS + age).step_by(interval as usize).collect();
+        }
+
+        let mut logs = uploads("logs/", daily_from(0).step_by(4), Some(100));
+        logs.iter_mut().for_each(|object| object.read_ages.clear());
+        let objects = [data_set, logs].concat();
+
+        for name in [option::INTELLIGENT_TIERING, option::AGE_RULE] {
+            let (found, expected) = staying_months(&objects, &[], 190, name);
+            assert!(
+                (found / expected - 1.0).abs() < 0.05,
+                "{name}, every {interval} days: {found}, not {expected}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_scan_that_the_log_has_once_may_be_quarterly() {
+    let transition = json!({ "Days": 30, "StorageClass": "STANDARD_IA" });
+    let rules = [
+        json!({ "Status": "Enabled", "Transitions": [transition], "Expiration": { "Days": 500 } }),
+    ];
+
+    let mut objects = uploads("", daily_from(0), None);
+    for object in &mut objects {
+        let scans = (END_DAY - 80 - 5 * 91..END_DAY + RANKING_DAYS).step_by(91);
+        let ages = scans.filter_map(|day| day.checked_sub(object.written));
+        object.read_ages = ages.filter(|age| (1..500).contains(age)).collect();
+    }
+
+    let hosting = forecast(&objects, &rules, 160);
+    let automatic = find(&hosting, option::INTELLIGENT_TIERING);
+    assert!(automatic.uncertainties.concat().contains("may recur every"), "{automatic:?}");
+}
+
+#[test]
+fn a_table_that_is_replaced_once_in_the_log_is_replaced_again() {
+    for last_run_age in [20, 80] {
+        let runs = ((END_DAY - last_run_age) % 91..END_DAY + RANKING_DAYS).step_by(91);
+        let mut objects = uploads("table/", runs.flat_map(|day| [day; 50]), Some(91));
+        objects.iter_mut().for_each(|object| object.read_ages.clear());
+
+        for name in [option::STAY, option::INTELLIGENT_TIERING] {
+            let (found, expected) = staying_months(&objects, &[], 100, name);
+            assert!(
+                (found / expected - 1.0).abs() < 0.05,
+                "{name}, {last_run_age}: {found}, not {expected}"
+            );
+        }
+
+        let verdict = forecast(&objects, &[], 100).verdict.concat();
+        assert!(verdict.contains("one run of a job"), "{verdict}");
+    }
+}
+
+#[test]
+fn a_backfill_of_two_weeks_does_not_recur() {
+    let days = (END_DAY - 20..END_DAY - 5).flat_map(|day| [day; 20]);
+    let objects =
+        [uploads("data/", daily_from(0), None), uploads("data/old-", days, None)].concat();
+
+    let (found, expected) = staying_months(&objects, &[], 100, option::STAY);
+    assert!((found / expected - 1.0).abs() < 0.05, "{found}, not {expected}");
 }
 
 #[test]
