@@ -109,7 +109,7 @@ impl Hosting {
             inside_uploads_month_nanousd: estimator.inside_uploads_month(),
             is_log_too_short: workload.days < MOVE_DAYS_MIN,
             staying_floor_nanousd: is_unproven.then(|| estimator.coldest_class_cost()),
-            has_single_run,
+            forecast_uncertainties: workload.forecast.uncertainties(),
         };
 
         let mut options = estimator.provider_features(days_needed);
@@ -129,10 +129,9 @@ impl Hosting {
 
         let recommended = judge.recommended(&options);
         let mut verdict = judge.explain(&options, recommended);
-        verdict.push(notes::about_forecast(&workload, estimator.demand));
+        verdict.push(notes::about_forecast(&workload, &estimator.expected));
 
-        let stored_bytes = &workload.forecast.stored_bytes;
-        let months = 0..inputs.assumptions.months as usize;
+        let stored_bytes = estimator.expected.iter().map(|load| load.stored_bytes as u128);
 
         Ok(Self {
             assumptions: inputs.assumptions.clone(),
@@ -140,9 +139,7 @@ impl Hosting {
             cheapest_staying: judge.cheapest_staying(&options).name.clone(),
             nat_gateway_month_nanousd: judge.nat_gateway_month_nanousd,
             cluster_pays: recommended.needs_vaultaire,
-            forecast_stored_bytes: months
-                .map(|month| stored_bytes.at(month, 1.0) as u128)
-                .collect(),
+            forecast_stored_bytes: stored_bytes.collect(),
             verdict,
             notes,
             options,

@@ -30,12 +30,11 @@ use crate::provider::Provider;
 pub struct Estimator<'a> {
     inputs: Inputs<'a>,
     workload: &'a Workload<'a>,
-    pub demand: Demand,
     /// The scenarios other than the expected one.
     pub scenarios: Vec<Scenario>,
     /// An average month of the log, each expected month after it, and those of each other scenario.
     logged: Load<'a>,
-    expected: Vec<Load<'a>>,
+    pub expected: Vec<Load<'a>>,
     others: Vec<Vec<Load<'a>>>,
     /// What the current provider charges for reading and deleting all objects, and for keeping the locked ones, without egress.
     removal_fees: f64,
@@ -70,7 +69,6 @@ impl<'a> Estimator<'a> {
             logged,
             expected: loads(demand),
             others: scenarios.iter().map(|scenario| loads(scenario.demand)).collect(),
-            demand,
             scenarios,
             removal_fees: fees.0 as f64 + locked_storage(inputs),
             outside: OutsideShares::of(inputs),
@@ -184,8 +182,14 @@ impl<'a> Estimator<'a> {
         stored_bytes: f64,
     ) -> f64 {
         let free_bytes = providers::free_egress_times_stored(book) as f64 * stored_bytes;
-        let periods = reads.billed_periods(free_bytes, share, self.workload.spans);
-        self.monthly(periods.map(|period| egress_in_days(book, period.bytes, period.days)).sum())
+        let spans = self.workload.spans;
+
+        // Reads that began during the log first make more months as busy as the busiest, and only then exceed it.
+        let repetitions = share.clamp(1.0, reads.peak_read_ratio(spans));
+        let periods = reads.billed_periods(free_bytes, share / repetitions, spans);
+        let cost: f64 = periods.map(|period| egress_in_days(book, period.bytes, period.days)).sum();
+
+        self.monthly(cost * repetitions)
     }
 
     /// What the current provider charges once for all data to leave.

@@ -35,6 +35,10 @@ use crate::objects::history::{self, Life, TierStep, Window};
 use crate::objects::points::end_of_day;
 use crate::pricing::{Itinerary, Mover, Prices, charge_moves};
 
+/// A load of less than this age is recent, and matters if it has more than this part of all bytes.
+const RECENT_LOAD_S: u64 = 90 * DAY_S;
+const RECENT_LOAD_PART: u128 = 5;
+
 /// The inputs that all threads share.
 pub struct Forecaster<'a> {
     replay: Replay<'a>,
@@ -61,6 +65,8 @@ pub struct ForecastSums {
     coldest: Series,
     stored: Series,
     retained: Series,
+    reread: Series,
+    recent_load_bytes: u128,
     uploads: UploadSums,
     stores: Vec<StoreSums>,
 }
@@ -95,11 +101,15 @@ pub struct Forecast {
     /// One copy of all versions after a move, and what backups retain in addition.
     pub stored_bytes: Monthly,
     pub retained_bytes: Monthly,
+    /// What is read in each month of the versions that no upload renews.
+    pub reread_bytes: Vec<f64>,
     pub uploads: Uploads,
     /// For each destination.
     pub stores: Vec<StoreForecast>,
     /// Whether it repeats a job of which the log has one run.
     pub has_single_run: bool,
+    /// Whether much of the data was loaded too recently for the log to show how often it is read.
+    pub has_recent_load: bool,
 }
 
 pub struct StayingForecast {
@@ -182,7 +192,13 @@ impl<'a> Forecaster<'a> {
             return;
         }
 
-        let is_reread = !version.life.reads.is_empty() && !self.is_renewed(version);
+        let life = &version.life;
+        let is_young = life.is_new && life.created_s + RECENT_LOAD_S > self.replay.window.until_s;
+        if is_young && !life.has_ended && !self.is_renewed(version) {
+            sums.recent_load_bytes += u128::from(life.size_bytes);
+        }
+
+        let is_reread = !life.reads.is_empty() && !self.is_renewed(version);
         let rereads = is_reread.then(|| Rereads::of(&version.life, self.replay.window)).flatten();
 
         self.turnover.each_outcome(version, |version, probability| {
@@ -230,6 +246,16 @@ impl<'a> Forecaster<'a> {
 
         self.store(&mut sums.stored, outcome, size_bytes, outcome.origin_s, end_s);
         sums.uploads.add(outcome);
+
+        if let Some(rereads) = outcome.rereads {
+            self.store(
+                &mut sums.reread,
+                outcome,
+                rereads.bytes_per_month(),
+                outcome.origin_s,
+                end_s,
+            );
+        }
 
         if let Some(end_s) = end_s {
             let freed_s = Some(end_s + self.retention_s);
@@ -388,7 +414,8 @@ impl<'a> Forecaster<'a> {
         self.months as u64 * MONTH_S
     }
 
-    pub fn finish(&self, sums: &ForecastSums) -> Result<Forecast, Error> {
+    /// `remaining_bytes` are stored at the end of the log.
+    pub fn finish(&self, sums: &ForecastSums, remaining_bytes: u128) -> Result<Forecast, Error> {
         let book = self.replay.book;
         let bytes = |series: &Series| series.averages(self.months);
 
@@ -413,8 +440,10 @@ impl<'a> Forecaster<'a> {
             coldest_nanousd: costs(&sums.coldest),
             stored_bytes: bytes(&sums.stored),
             retained_bytes: bytes(&sums.retained),
+            reread_bytes: bytes(&sums.reread).existing,
             uploads: sums.uploads.per_month(),
             stores: stores.collect(),
+            has_recent_load: sums.recent_load_bytes * RECENT_LOAD_PART > remaining_bytes,
             has_single_run: self.turnover.has_single_run(),
         })
     }
@@ -422,6 +451,27 @@ impl<'a> Forecaster<'a> {
 
 fn backlog_nanousd(book: &Book, weighted: ExactAmount) -> Result<i128, Error> {
     Ok(book.rounded(weighted.halved(WHOLE.ilog2())).ok_or(Error::TooLarge)?.0)
+}
+
+impl Forecast {
+    /// Why it may be far off. Each text continues "because".
+    pub fn uncertainties(&self) -> Vec<String> {
+        let reasons = [
+            (
+                self.has_single_run,
+                "the log has one run of a job that replaces data, and does not show its interval",
+            ),
+            (
+                self.has_recent_load,
+                "much of the data was loaded too recently to show how often it is read",
+            ),
+        ];
+        reasons
+            .into_iter()
+            .filter(|(applies, _)| *applies)
+            .map(|(_, reason)| reason.to_owned())
+            .collect()
+    }
 }
 
 impl Outcome<'_> {
@@ -442,6 +492,8 @@ impl ForecastSums {
         self.coldest.merge(&other.coldest);
         self.stored.merge(&other.stored);
         self.retained.merge(&other.retained);
+        self.reread.merge(&other.reread);
+        self.recent_load_bytes += other.recent_load_bytes;
         self.uploads.merge(other.uploads);
 
         for (own, theirs) in self.stores.iter_mut().zip(&other.stores) {

@@ -14,6 +14,9 @@ use crate::hosting::{Inputs, providers};
 use crate::pricing::idle_price;
 use crate::report::ByKind;
 
+/// More reads meet data that is already in the frequent access tier, so they never keep all of it there.
+const IN_USE_SHARE_MAX: f64 = 0.9;
+
 pub struct Load<'a> {
     /// The reads as a share of the log's average, and the same for those that pay the current provider's egress.
     pub read_share: f64,
@@ -110,9 +113,10 @@ impl<'a> Load<'a> {
             reads: &split.settled_reads,
         });
 
+        let expected_share = workload.read_share(month, trend);
         Self {
-            read_share: read_share * trend,
-            outside_read_share: outside_read_share * trend,
+            read_share: read_share * expected_share,
+            outside_read_share: outside_read_share * expected_share,
             uploads: forecast.uploads.times(upload_share),
             stored_bytes,
             retained_bytes: forecast.retained_bytes.at(month, upload_share),
@@ -122,15 +126,12 @@ impl<'a> Load<'a> {
     }
 }
 
-/// Scales what frequent access costs. More reads add ever less, because they meet data that is already in that tier.
+/// Scales what frequent access costs. It cannot exceed the price of keeping nearly all data in that tier.
 fn with_more_reads(book: &Book, cost_nanousd: f64, stored_bytes: f64, read_share: f64) -> f64 {
     let lowerings = book.tiers.iter().map(|tier| NanoUsd(tier.storage.0 - idle_price(tier).0));
     let limit = rent(book, lowerings.max().unwrap_or_default(), stored_bytes);
 
-    if read_share <= 1.0 || cost_nanousd >= limit {
-        return cost_nanousd * read_share.min(1.0);
-    }
-    limit * (1.0 - (1.0 - cost_nanousd / limit).powf(read_share))
+    (cost_nanousd * read_share).min(cost_nanousd.max(limit * IN_USE_SHARE_MAX))
 }
 
 /// The storage and requests in an average month of a bill for the whole log. Its egress is left out, so that all options

@@ -1,9 +1,9 @@
 //! The caveats of a hosting comparison: what the log cannot show, and what the amounts leave out.
 
 use crate::hosting::Inputs;
+use crate::hosting::load::Load;
 use crate::hosting::option::{self, HostingOption};
 use crate::hosting::outside::OutsideShares;
-use crate::hosting::scenarios::Demand;
 use crate::hosting::workload::Workload;
 use crate::logs::versions::buckets::BucketVersions;
 use crate::provider::Provider;
@@ -28,19 +28,18 @@ pub fn about_log(workload: &Workload<'_>, days_needed: Option<u64>) -> Vec<Strin
 }
 
 /// The assumptions of the forecast, which the owner knows better than a log does.
-pub fn about_forecast(workload: &Workload<'_>, demand: Demand) -> String {
-    let stored = &workload.forecast.stored_bytes;
-    let months = stored.existing.len();
-    let read_bytes = workload.spans.monthly(workload.all.read_bytes());
-    let reads = if demand.do_reads_follow_data { ", and the downloads fall with it" } else { "" };
+pub fn about_forecast(workload: &Workload<'_>, expected: &[Load<'_>]) -> String {
+    let months = expected.len();
+    let read_share = expected.iter().map(|load| load.read_share).sum::<f64>() / months as f64;
+    let read_bytes = workload.spans.monthly(workload.all.read_bytes()) * read_share;
 
     format!(
-        "The forecast assumes {} of uploads and {} of downloads a month, and deletions as in the log and \
-         the rules. The stored data then goes from {} to {} in month {months}{reads}.",
+        "The forecast assumes {} of uploads and {} of downloads in an average month, and deletions as in \
+         the log and the rules. The stored data then goes from {} to {} in month {months}.",
         size(workload.forecast.uploads.bytes as i128),
         size(read_bytes as i128),
         size(workload.remaining.bytes.cast_signed()),
-        size(stored.at(months - 1, 1.0) as i128)
+        size(expected[months - 1].stored_bytes as i128)
     )
 }
 

@@ -105,6 +105,14 @@ impl Quantities {
         self.read_bytes_by_period.iter().sum::<u128>() as f64
     }
 
+    /// The reads of the busiest period, as a multiple of the average.
+    pub fn peak_read_ratio(&self, spans: Spans) -> f64 {
+        let peak_bytes = self.read_bytes_by_period.iter().max().copied().unwrap_or(0) as f64;
+        let average_bytes = self.read_bytes() * PERIOD_DAYS as f64 / spans.request_days;
+
+        if average_bytes > 0.0 { (peak_bytes / average_bytes).max(1.0) } else { 1.0 }
+    }
+
     /// The average over the log.
     pub fn stored_bytes(&self, spans: Spans) -> f64 {
         self.byte_seconds as f64 / (spans.storage_days * DAY_S as f64)

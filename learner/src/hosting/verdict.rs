@@ -18,9 +18,6 @@ const MARGIN_PERCENT: i128 = 10;
 /// egress.
 const RULES_MARGIN_PERCENT: i128 = 3;
 
-const SINGLE_RUN: &str =
-    "the log has one run of a job that replaces data, and does not show its interval";
-
 pub struct Judge<'a> {
     pub assumptions: &'a Assumptions,
     pub advice: &'a Advice,
@@ -35,8 +32,8 @@ pub struct Judge<'a> {
     pub is_log_too_short: bool,
     /// The least that rules which only a longer log can justify may cost over the months of the ranking.
     pub staying_floor_nanousd: Option<i128>,
-    /// Whether the forecast repeats a job of which the log has one run.
-    pub has_single_run: bool,
+    /// Why the forecast may be far off. Each text continues "because".
+    pub forecast_uncertainties: Vec<String>,
 }
 
 impl Judge<'_> {
@@ -208,8 +205,8 @@ impl Judge<'_> {
         });
 
         let reasons = lowering.map(|(_, scenario)| scenario.reason.clone());
-        let single_run = self.has_single_run.then(|| SINGLE_RUN.to_owned());
-        reasons.chain(single_run).chain(self.advice.uncertainties.iter().cloned()).collect()
+        let of_inputs = self.forecast_uncertainties.iter().chain(&self.advice.uncertainties);
+        reasons.chain(of_inputs.cloned()).collect()
     }
 
     /// None: no client is inside the provider's network.

@@ -148,7 +148,7 @@ impl<'a> Workload<'a> {
             occupancy: sums.occupancy,
             remaining: sums.remaining,
             downloads: sums.downloads,
-            forecast: scan.forecaster.finish(&sums.forecast)?,
+            forecast: scan.forecaster.finish(&sums.forecast, sums.remaining.bytes)?,
             destinations: destinations.iter().copied().zip(sums.splits).collect(),
         })
     }
@@ -156,6 +156,17 @@ impl<'a> Workload<'a> {
     /// The average over the log.
     pub fn stored_bytes(&self) -> f64 {
         self.all.stored_bytes(self.spans)
+    }
+
+    /// The reads of a month after the log, as a share of its average. `renewed_share` is what remains of those of
+    /// versions that uploads renew.
+    pub fn read_share(&self, month: usize, renewed_share: f64) -> f64 {
+        let logged_bytes =
+            self.spans.monthly(self.all.read_bytes() + self.all.server_side_bytes as f64);
+        let bytes =
+            self.features[0].reads.bytes * renewed_share + self.forecast.reread_bytes[month];
+
+        if logged_bytes > 0.0 { bytes / logged_bytes } else { 1.0 }
     }
 
     /// The average that remains stored if these bytes are deleted during the log, and kept for some more days.

@@ -70,6 +70,9 @@ impl Estimator<'_> {
                 "a log of less than {} does not show its retrieval fees",
                 days(days_needed)
             )),
+            Feature::AgeRule if self.workload.forecast.has_recent_load => Some(
+                "much of the data is too new for the log to show its retrieval fees".to_owned(),
+            ),
             Feature::AgeRule if self.inputs.advice.has_azure_overwrites => Some(
                 "overwritten blobs would inherit a colder tier, which its estimate omits"
                     .to_owned(),

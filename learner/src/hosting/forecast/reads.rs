@@ -32,9 +32,10 @@ pub struct ReadSums {
     frequent_access: i128,
 }
 
-/// The monthly cost of the reads.
+/// The reads of an average month, and their cost.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadCosts {
+    pub bytes: f64,
     pub fees_nanousd: f64,
     frequent_access_nanousd: f64,
 }
@@ -144,6 +145,7 @@ impl ReadSums {
 
         let frequent_access = rent(book, NanoUsd(1), self.frequent_access as f64 / MONTH_S as f64);
         Ok(ReadCosts {
+            bytes: self.bytes as f64 / months,
             fees_nanousd: fees / months,
             frequent_access_nanousd: frequent_access / months,
         })

@@ -7,6 +7,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
+use crate::hosting::charges::MONTH_S;
 use crate::hosting::forecast::recurrence::{has_ended, longest_gap};
 use crate::hosting::forecast::timeline::CostMeter;
 use crate::objects::history::{Life, Window};
@@ -59,6 +60,10 @@ impl Rereads {
             requests: reads.iter().map(|read| i128::from(read.requests)).sum(),
             gaps_s: gaps.into_iter().map(|days| days * DAY_S).collect(),
         })
+    }
+
+    pub fn bytes_per_month(&self) -> u64 {
+        (self.bytes as f64 * MONTH_S as f64 / self.period_s as f64).round() as u64
     }
 
     fn fees(&self, card: &ObjectPrices) -> ExactAmount {

@@ -5,6 +5,7 @@ use vaultaire_proto::prices::books;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
 use super::{GIB, START_S, Simulation, find, line, outside};
+use crate::hosting::assumptions::Assumptions;
 use crate::hosting::{Hosting, option};
 use crate::lifecycle::file::LifecycleFile;
 use crate::options::Options;
@@ -94,25 +95,29 @@ fn inventory(objects: &[Object], rules: &[Value]) -> String {
     inventory
 }
 
-/// From a log of some days, and the inventory at its end.
 fn forecast(objects: &[Object], rules: &[Value], log_days: u64) -> Hosting {
+    logged(objects, rules, log_days).compare(&outside())
+}
+
+/// A log of some days, and the inventory at its end.
+fn logged(objects: &[Object], rules: &[Value], log_days: u64) -> Simulation {
     let lines = lines(objects, END_DAY - log_days..END_DAY);
     let log = read_with_inventory(&lines, &inventory(objects, rules));
 
-    Simulation::of_log(log, options(rules)).compare(&outside())
+    Simulation::of_log(log, options(rules))
 }
 
-/// From the whole history of the bucket, which is charged only for the months of the ranking.
-fn actual(objects: &[Object], rules: &[Value]) -> Hosting {
+/// The whole history of the bucket, which is charged only for the months of the ranking.
+fn continued(objects: &[Object], rules: &[Value]) -> Simulation {
     let log = read(&lines(objects, 0..END_DAY + RANKING_DAYS));
     let charge_from_s = Some(START_S + END_DAY * DAY_S);
 
-    Simulation::of_log(log, Options { charge_from_s, ..options(rules) }).compare(&outside())
+    Simulation::of_log(log, Options { charge_from_s, ..options(rules) })
 }
 
 #[track_caller]
 fn assert_forecasts(objects: &[Object], rules: &[Value], logs_days: &[u64]) {
-    let actual = actual(objects, rules);
+    let actual = continued(objects, rules).compare(&outside());
 
     for log_days in logs_days {
         let forecast = forecast(objects, rules, *log_days);
@@ -227,15 +232,13 @@ fn reads_keep_objects_in_the_frequent_access_tier() {
 
 /// What a way of staying costs in an average month without egress: by the forecast, and really.
 fn staying_months(objects: &[Object], rules: &[Value], log_days: u64, name: &str) -> (f64, f64) {
-    let forecast = forecast(objects, rules, log_days);
+    let inside = Assumptions::default();
+    let forecast = logged(objects, rules, log_days).compare(&inside);
     let forecast = find(&forecast, name);
-    let actual = actual(objects, rules);
+    let actual = continued(objects, rules).compare(&inside);
     let actual = find(&actual, name);
 
-    (
-        (forecast.ranked_cost_nanousd / 36 - forecast.costs.egress_nanousd) as f64,
-        (actual.month_nanousd - actual.costs.egress_nanousd) as f64,
-    )
+    (forecast.ranked_cost_nanousd as f64 / 36.0, actual.month_nanousd as f64)
 }
 
 #[test]
@@ -250,6 +253,16 @@ fn a_recent_data_set_is_read_on_its_schedule_in_whichever_class_it_reaches() {
         let mut logs = uploads("logs/", daily_from(0).step_by(4), Some(100));
         logs.iter_mut().for_each(|object| object.read_ages.clear());
         let objects = [data_set, logs].concat();
+
+        // The egress is that of the time since the load, not the average of the log.
+        let hosting = forecast(&objects, &[], 190);
+        let actual = continued(&objects, &[]).compare(&outside());
+        let found = find(&hosting, option::STAY).ranked_cost_nanousd as f64;
+        let expected = 36.0 * find(&actual, option::STAY).month_nanousd as f64;
+        assert!((found / expected - 1.0).abs() < 0.05, "{found}, not {expected}");
+
+        assert!(find(&hosting, option::AGE_RULE).objection.is_some());
+        assert!(hosting.verdict.concat().contains("loaded too recently"), "{:?}", hosting.verdict);
 
         for name in [option::INTELLIGENT_TIERING, option::AGE_RULE] {
             let (found, expected) = staying_months(&objects, &[], 190, name);

@@ -66,12 +66,12 @@ fn expiring_backups(last_day: u64) -> Hosting {
 fn data_that_is_about_to_expire_does_not_justify_a_move() {
     let steady = expiring_backups(200);
     assert!(find(&steady, &steady.recommended).leaves_provider(), "{:?}", steady.verdict);
-    assert!(!steady.verdict.concat().contains("fall with it"), "{:?}", steady.verdict);
+    assert!(!steady.verdict.concat().contains("to 0 B"), "{:?}", steady.verdict);
 
     let ended = expiring_backups(130);
     let verdict = ended.verdict.join(" ");
     assert!(!find(&ended, &ended.recommended).leaves_provider(), "{verdict}");
-    assert!(verdict.contains("to 0 B in month 36, and the downloads fall with it"), "{verdict}");
+    assert!(verdict.contains("to 0 B in month 36"), "{verdict}");
 }
 
 #[test]
