@@ -42,6 +42,7 @@ use vaultaire_proto::prices::Book;
 use crate::advice::Advice;
 use crate::error::Error;
 use crate::hosting::assumptions::Assumptions;
+use crate::hosting::charges::MONTH_DAYS;
 use crate::hosting::estimator::Estimator;
 use crate::hosting::option::HostingOption;
 use crate::hosting::verdict::Judge;
@@ -52,6 +53,9 @@ use crate::report::{Report, days_enough};
 
 /// The shortest log that can justify a move or a cluster. A shorter one does not even show a weekly pattern.
 const MOVE_DAYS_MIN: u64 = 7;
+
+/// By then, idle objects have reached the coldest instant-access class.
+const SETTLING_DAYS: u64 = 90;
 
 /// A simulation, and what to compare it with.
 #[derive(Clone, Copy)]
@@ -105,6 +109,8 @@ impl Hosting {
             advice: inputs.advice,
             scenarios: &estimator.scenarios,
             policy_month_nanousd: estimator.policy_month_min(),
+            settled_log_months: (workload.days >= SETTLING_DAYS)
+                .then(|| workload.days as f64 / MONTH_DAYS),
             nat_gateway_month_nanousd: estimator.nat_gateway_month(),
             inside_uploads_month_nanousd: estimator.inside_uploads_month(),
             is_log_too_short: workload.days < MOVE_DAYS_MIN,

@@ -166,9 +166,9 @@ impl<'a> Survey<'a> {
         Replay { log, book, present, retention, window: *window }
     }
 
-    /// The number of an object's top-level prefix.
-    pub fn top_folder(&self, bucket: u32, key: &str) -> usize {
-        self.folders.top_of(bucket, key)
+    /// The numbers of an object's outermost and innermost folder.
+    pub fn folders_of(&self, bucket: u32, key: &str) -> (usize, usize) {
+        (self.folders.top_of(bucket, key), self.folders.of(bucket, key))
     }
 
     pub fn sum_up(&self) -> Result<(Vec<Bucket>, Found<'_>), Error> {

@@ -18,6 +18,10 @@ const MARGIN_PERCENT: i128 = 10;
 /// egress.
 const RULES_MARGIN_PERCENT: i128 = 3;
 
+/// The log confirms a forecast saving if it shows at least this part of it, both as shares of the cost.
+const CONFIRMING_PART: f64 = 3.0;
+const UNCONFIRMED: &str = "it would have saved far less in the period of the log";
+
 pub struct Judge<'a> {
     pub assumptions: &'a Assumptions,
     pub advice: &'a Advice,
@@ -25,6 +29,8 @@ pub struct Judge<'a> {
     pub scenarios: &'a [Scenario],
     /// The cheapest average month of the log under a simulated policy that needs no cluster.
     pub policy_month_nanousd: Option<i128>,
+    /// The duration of the log, if it is long enough for objects to reach colder classes.
+    pub settled_log_months: Option<f64>,
     pub nat_gateway_month_nanousd: i128,
     /// What a move would add if all uploads came from inside the provider's network.
     pub inside_uploads_month_nanousd: i128,
@@ -66,11 +72,16 @@ impl Judge<'_> {
         let egress = self.over_ranking(stay.costs.egress_nanousd);
         let margin = (stay.ranked_cost_nanousd - egress) / 100 * RULES_MARGIN_PERCENT;
 
+        // The forecast only estimates when clients delete objects, whereas the log shows it.
+        let saves_in_log = |option: &HostingOption| {
+            self.logged_saving(stay, option).is_none_or(|saving| saving > 0.0)
+        };
+
         // The recommended rules have their own safety margins.
         let saves = |option: &HostingOption| match option.feature() {
             Some(Feature::LifecycleRules) => self.gains(option, stay, 0),
             Some(Feature::IntelligentTiering(_)) => {
-                !self.is_log_too_short && self.gains(option, stay, margin)
+                !self.is_log_too_short && saves_in_log(option) && self.gains(option, stay, margin)
             }
             Some(Feature::Stay | Feature::AgeRule) | None => false,
         };
@@ -79,7 +90,9 @@ impl Judge<'_> {
         // The retrieval fees of the age rule grow with every read.
         let gain_min = margin.max(self.over_ranking(self.saving_min_nanousd()));
         let pays = |option: &HostingOption| {
-            option.feature() == Some(Feature::AgeRule) && self.gains(option, cautious, gain_min)
+            option.feature() == Some(Feature::AgeRule)
+                && saves_in_log(option)
+                && self.gains(option, cautious, gain_min)
         };
         cheapest(options, pays).unwrap_or(cautious)
     }
@@ -191,6 +204,21 @@ impl Judge<'_> {
         })
     }
 
+    /// What an option would have saved in an average month of a long log, without its one-time fees.
+    fn logged_saving(&self, stay: &HostingOption, option: &HostingOption) -> Option<f64> {
+        let fees = option.transition_fee_nanousd as f64 / self.settled_log_months?;
+        Some((stay.month_nanousd - option.month_nanousd) as f64 + fees)
+    }
+
+    fn is_unconfirmed(&self, stay: &HostingOption, option: &HostingOption) -> bool {
+        let forecast_share =
+            1.0 - option.ranked_cost_nanousd as f64 / stay.ranked_cost_nanousd as f64;
+        let confirming = forecast_share * stay.month_nanousd as f64 / CONFIRMING_PART;
+
+        forecast_share > 0.0
+            && self.logged_saving(stay, option).is_some_and(|saving| saving < confirming)
+    }
+
     /// Why an option may save much less than the table shows. Each text continues "because".
     fn uncertainties(&self, stay: &HostingOption, option: &HostingOption) -> Vec<String> {
         if option.kind == stay.kind {
@@ -206,7 +234,8 @@ impl Judge<'_> {
 
         let reasons = lowering.map(|(_, scenario)| scenario.reason.clone());
         let of_inputs = self.forecast_uncertainties.iter().chain(&self.advice.uncertainties);
-        reasons.chain(of_inputs.cloned()).collect()
+        let unconfirmed = self.is_unconfirmed(stay, option).then(|| UNCONFIRMED.to_owned());
+        reasons.chain(unconfirmed).chain(of_inputs.cloned()).collect()
     }
 
     /// None: no client is inside the provider's network.

@@ -81,7 +81,8 @@ impl Recurrence {
         let earlier = runs.partition_point(|day| *day < recent.start).saturating_sub(1);
         let runs = &runs[earlier..];
         let days = runs[0] + 1..runs[runs.len() - 1] + 1;
-        let covers_recent_days = runs[0] <= recent.start + longest_gap(runs)
+        let has_begun_there = runs[0] == active_days[0];
+        let covers_recent_days = (has_begun_there || runs[0] <= recent.start + longest_gap(runs))
             && log_days.end <= days.end + longest_gap(runs)
             && !days.is_empty();
 

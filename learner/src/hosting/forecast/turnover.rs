@@ -1,8 +1,8 @@
 //! Derives from a log which uploads recur after it, and when clients will replace and delete versions.
 //!
-//! A top-level prefix that is written throughout the log has its own estimate. The other prefixes of a bucket share one,
-//! because a job may write each run to a new prefix. Small objects are estimated separately, because their number
-//! matters more than their bytes.
+//! A prefix of up to two levels has its own estimate if it is written throughout the log. The others share that of their
+//! parent, because a job may write each run to a new prefix. Objects under different lifecycle rules never share one.
+//! Neither do small and large objects, because the number of small ones matters more than their bytes.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +27,9 @@ use crate::provider::Provider;
 const OUTCOMES_MAX: u32 = 8;
 const LARGE_PART: u128 = 10_000;
 
+/// A second-level prefix with a smaller part of its bucket's bytes has too few objects for an estimate.
+const INNER_PART: u128 = 100;
+
 /// A group with a smaller part of all bytes does not make the forecast uncertain.
 const NOTABLE_PART: u128 = 10;
 
@@ -39,8 +42,11 @@ pub struct Turnover<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Group {
     bucket: u32,
-    /// None: the prefixes without an estimate of their own.
-    folder: Option<usize>,
+    /// The numbers of its prefix at each level. None: it has all prefixes without an estimate of their own.
+    top: Option<usize>,
+    inner: Option<usize>,
+    /// A hash of the current rules for its prefix.
+    rules: u64,
     is_small: bool,
 }
 
@@ -98,8 +104,7 @@ impl<'a> Turnover<'a> {
             folders.entry(*group).or_default().merge(observed);
         }
         for object in log.vanished.iter().map(|object| log.names.of(*object)) {
-            let folder = Some(survey.top_folder(object.bucket, object.key));
-            let small = Group { bucket: object.bucket, folder, is_small: true };
+            let small = turnover.group(object.bucket, object.key, 0);
             let large = Group { is_small: false, ..small };
 
             let uploads = |group| folders.get(&group).map_or(0, |observed| observed.uploads);
@@ -107,27 +112,49 @@ impl<'a> Turnover<'a> {
             folders.entry(group).or_default().vanished += 1;
         }
 
-        let mut pooled: BTreeMap<Group, Observed> = BTreeMap::new();
+        let mut bucket_bytes: BTreeMap<u32, u128> = BTreeMap::new();
         for (group, observed) in &folders {
-            let folder = group.folder.filter(|_| observed.is_written_throughout(time));
-            pooled.entry(Group { folder, ..*group }).or_default().merge(observed);
+            *bucket_bytes.entry(group.bucket).or_default() += observed.bytes;
         }
 
-        turnover.groups = pooled.iter().map(|(group, own)| (*group, own.habits(time))).collect();
+        let by_top = pooled(&folders, |group, observed| {
+            let is_large = observed.bytes * INNER_PART >= bucket_bytes[&group.bucket];
+            let is_own = is_large && observed.is_written_throughout(time);
+            if is_own { group } else { group.of_top() }
+        });
+        let groups = pooled(&by_top, |group, observed| {
+            if observed.is_written_throughout(time) { group } else { group.of_bucket() }
+        });
+
+        turnover.groups = groups.iter().map(|(group, own)| (*group, own.habits(time))).collect();
         Ok(turnover)
     }
 
     fn group_of(&self, version: &StoredVersion<'_>) -> Group {
+        self.group(version.bucket, version.key, version.life.size_bytes)
+    }
+
+    fn group(&self, bucket: u32, key: &str, size_bytes: u64) -> Group {
+        let (top, inner) = self.survey.folders_of(bucket, key);
+
+        let mut hasher = DefaultHasher::new();
+        let rules = self.survey.present.rules[bucket as usize].rules.iter();
+        rules
+            .filter(|rule| key.starts_with(&rule.prefix))
+            .for_each(|rule| rule.origin.hash(&mut hasher));
+
         Group {
-            bucket: version.bucket,
-            folder: Some(self.survey.top_folder(version.bucket, version.key)),
-            is_small: version.life.size_bytes < Provider::Amazon.bytes_min(),
+            bucket,
+            top: Some(top),
+            inner: Some(inner).filter(|inner| *inner != top),
+            rules: hasher.finish(),
+            is_small: size_bytes < Provider::Amazon.bytes_min(),
         }
     }
 
     fn habits(&self, version: &StoredVersion<'_>) -> Option<&Habits> {
         let group = self.group_of(version);
-        self.groups.get(&group).or_else(|| self.groups.get(&Group { folder: None, ..group }))
+        [group, group.of_top(), group.of_bucket()].iter().find_map(|group| self.groups.get(group))
     }
 
     fn add(&self, observed: &mut Observed, version: &StoredVersion<'_>) {
@@ -328,6 +355,18 @@ impl<'a> Turnover<'a> {
     }
 }
 
+/// Adds the sums of each group to those of its `pool`.
+fn pooled(
+    groups: &BTreeMap<Group, Observed>,
+    pool: impl Fn(Group, &Observed) -> Group,
+) -> BTreeMap<Group, Observed> {
+    let mut pools: BTreeMap<Group, Observed> = BTreeMap::new();
+    for (group, observed) in groups {
+        pools.entry(pool(*group, observed)).or_default().merge(observed);
+    }
+    pools
+}
+
 /// When a version stops being current. None: never, as far as is known.
 fn current_until_s(version: &StoredVersion<'_>) -> Option<u64> {
     version.noncurrent.map(|noncurrent| noncurrent.times.noncurrent_s).or(version.end_s)
@@ -339,6 +378,16 @@ fn uniform(version: &StoredVersion<'_>) -> f64 {
     (version.key, version.life.created_s).hash(&mut hasher);
 
     f64::from(hasher.finish() as u32) / (f64::from(u32::MAX) + 1.0)
+}
+
+impl Group {
+    fn of_top(self) -> Self {
+        Self { inner: None, ..self }
+    }
+
+    fn of_bucket(self) -> Self {
+        Self { top: None, inner: None, ..self }
+    }
 }
 
 impl Observed {

@@ -81,6 +81,15 @@ fn options(rules: &[Value]) -> Options {
     Options { allow_archive: false, present_rules, ..Options::default() }
 }
 
+/// The class to which a rule with one transition has moved an object by the end of the log.
+fn class_under<'a>(rule: &'a Value, object: &Object) -> Option<&'a str> {
+    let transition = &rule["Transitions"][0];
+    let is_due = object.written + transition["Days"].as_u64()? < END_DAY;
+    let is_selected = object.key.starts_with(rule["Filter"]["Prefix"].as_str().unwrap_or(""));
+
+    transition["StorageClass"].as_str().filter(|_| is_due && is_selected)
+}
+
 fn inventory(objects: &[Object], rules: &[Value]) -> String {
     let expires_days = rules.iter().find_map(|rule| rule["Expiration"]["Days"].as_u64());
     let mut inventory = "Bucket,Key,Size,LastModifiedDate,StorageClass\n".to_owned();
@@ -89,7 +98,9 @@ fn inventory(objects: &[Object], rules: &[Value]) -> String {
         let ended = object.deleted.or(expires_days.map(|days| object.written + days));
         if ended.is_none_or(|day| day >= END_DAY) {
             let date = Date::of_day(START_S / DAY_S + object.written);
-            inventory += &format!("b,{},{OBJECT_BYTES},{date}T00:00:00Z,STANDARD\n", object.key);
+            let class =
+                rules.iter().find_map(|rule| class_under(rule, object)).unwrap_or("STANDARD");
+            inventory += &format!("b,{},{OBJECT_BYTES},{date}T00:00:00Z,{class}\n", object.key);
         }
     }
     inventory
@@ -179,6 +190,39 @@ fn a_rotation_does_not_delete_the_archive_beside_it() {
         let objects = [archive(0), uploads("backups/", daily_from(0), Some(kept_days))];
         assert_forecasts(&objects.concat(), &[], &[100]);
     }
+}
+
+#[test]
+fn backups_with_different_retentions_under_one_prefix_keep_their_own() {
+    let daily = uploads("backups/daily/", daily_from(0), Some(14));
+    let mut weekly = uploads("backups/weekly/", daily_from(0).step_by(7), Some(364));
+    weekly.iter_mut().for_each(|object| object.read_ages.clear());
+    let objects = [daily, weekly].concat();
+
+    let transition = json!({ "Days": 30, "StorageClass": "GLACIER_IR" });
+    let rule = json!({ "Status": "Enabled", "Filter": { "Prefix": "backups/weekly/" }, "Transitions": [transition] });
+
+    for rules in [&[][..], &[rule]] {
+        for name in [option::STAY, option::INTELLIGENT_TIERING] {
+            let (found, expected) = staying_months(&objects, rules, 100, name);
+            assert!(
+                (found / expected - 1.0).abs() < 0.05,
+                "{name}, {rules:?}: {found}, not {expected}"
+            );
+        }
+    }
+}
+
+#[test]
+fn deletions_that_began_recently_continue_at_their_own_rate() {
+    let mut objects = archive(0);
+    for (number, object) in (0..).zip(&mut objects) {
+        object.deleted = Some(END_DAY - 20 + number);
+    }
+
+    let stored = forecast(&objects, &[], 100).forecast_stored_bytes;
+    let deleted = (stored[0] - stored[1]) as f64 / OBJECT_BYTES as f64;
+    assert!((deleted / 30.0 - 1.0).abs() < 0.25, "{deleted} objects in a month");
 }
 
 #[test]
