@@ -36,7 +36,11 @@ impl Site {
         let is_other = |one: &&Member| one.state != "removed" && one.name != Self::name(number);
         let others: Vec<&str> =
             members.iter().filter(is_other).map(|one| one.id.as_str()).collect();
-        self.run_with_config(number, &["cluster", "recover", "--give-up", &others.join(",")]).await
+        let others = others.join(",");
+
+        // A backup may have a change from the moment before the nodes were killed.
+        let command = ["cluster", "recover", "--give-up", &others, "--accept-incomplete"];
+        self.run_with_config(number, &command).await
     }
 
     /// Waits until every node has applied what any other has.
