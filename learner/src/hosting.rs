@@ -115,7 +115,7 @@ impl Hosting {
             inside_uploads_month_nanousd: estimator.inside_uploads_month(),
             is_log_too_short: workload.days < MOVE_DAYS_MIN,
             staying_floor_nanousd: is_unproven.then(|| estimator.coldest_class_cost()),
-            forecast_uncertainties: workload.forecast.uncertainties(),
+            forecast_uncertainties: workload.uncertainties(),
         };
 
         let mut options = estimator.provider_features(days_needed);

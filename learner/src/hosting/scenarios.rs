@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use vaultaire_proto::prices::calendar::DAY_S;
 
+use crate::hosting::charges::MONTH_DAYS;
 use crate::hosting::forecast::Forecast;
 use crate::hosting::forecast::recurrence::{BytesByDay, burst_days, period_days_min, recent_days};
 use crate::objects::history::{Life, Window};
@@ -18,6 +19,10 @@ const GROWING_SHARE: f64 = 0.9;
 
 /// The reads of this time stand for those after data has moved to colder classes.
 const LAST_DAYS: u64 = 14;
+
+/// Reads fade if each third of a log, of at least these days, has less than this share of the previous one.
+const FADING_DAYS_MIN: u64 = 28;
+const FADING_SHARE: f64 = 0.95;
 
 /// A day of a scan reads more than this multiple of the median day, and at least this part of the largest.
 const SCAN_TIMES: u128 = 3;
@@ -117,6 +122,11 @@ pub fn others(storage: Storage<'_>, downloads: &Downloads, window: Window) -> Ve
         scenarios.push(Scenario { demand: expected.with_read_share(share), reason });
     }
 
+    let months = storage.forecast.reread_bytes.len();
+    if let Some((share, reason)) = fading_reads(&downloads.all, window, months) {
+        scenarios.push(Scenario { demand: expected.with_read_share(share), reason });
+    }
+
     // Steady reads inside the provider's network can hide a drop of the egress.
     if downloads.outside != downloads.all {
         for (share, reason) in read_drops(&downloads.outside, window) {
@@ -194,6 +204,26 @@ fn fewer_reads(by_day: &BytesByDay, window: Window) -> Option<(f64, String)> {
             share * 100.0,
             days(recent_days)
         );
+        (share, reason)
+    })
+}
+
+/// Reads have fallen from each third of the log to the next, and go on falling at that rate.
+fn fading_reads(by_day: &BytesByDay, window: Window, months: usize) -> Option<(f64, String)> {
+    let third_days = window.days() / 3;
+    let [first, second, last] = [3, 2, 1].map(|thirds| {
+        let from_day = window.day_numbers().end - thirds * third_days;
+        by_day.range(from_day..from_day + third_days).map(|(_, bytes)| *bytes as f64).sum::<f64>()
+    });
+
+    let is_fading = second < first * FADING_SHARE && last < second * FADING_SHARE;
+    (is_fading && third_days >= FADING_DAYS_MIN).then(|| {
+        let monthly_factor = (last / first).powf(MONTH_DAYS / (2 * third_days) as f64);
+        let factors = (1..=months).map(|month| monthly_factor.powf(month as f64));
+        let share = last * 3.0 / (first + second + last) * factors.sum::<f64>() / months as f64;
+
+        let reason =
+            format!("reads may go on falling by {:.0} % a month", (1.0 - monthly_factor) * 100.0);
         (share, reason)
     })
 }

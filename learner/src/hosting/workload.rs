@@ -25,6 +25,9 @@ use crate::objects::history::{Life, Window};
 use crate::pricing::{Itinerary, Mover, Prices, Total, charge_moves};
 use crate::report::{Bill, ByKind};
 
+/// The data shrinks if it has less than this share of the log's average, at its end or in the forecast.
+const SHRINKING_SHARE: f64 = 0.92;
+
 pub struct Workload<'a> {
     pub window: Window,
     pub days: u64,
@@ -167,6 +170,21 @@ impl<'a> Workload<'a> {
             self.features[0].reads.bytes * renewed_share + self.forecast.reread_bytes[month];
 
         if logged_bytes > 0.0 { bytes / logged_bytes } else { 1.0 }
+    }
+
+    /// Why the forecast may be far off. Each text continues "because".
+    pub fn uncertainties(&self) -> Vec<String> {
+        let mut reasons = self.forecast.uncertainties();
+
+        // The forecast continues uploads and deletions at their recent rates, and not the trend of those rates.
+        let last_bytes = self.remaining.bytes as f64;
+        let expected_bytes = self.forecast.stored_bytes.average(1.0);
+        if last_bytes.min(expected_bytes) < self.stored_bytes() * SHRINKING_SHARE {
+            reasons.push(
+                "the data shrinks, and may do so faster than the forecast assumes".to_owned(),
+            );
+        }
+        reasons
     }
 
     /// The average that remains stored if these bytes are deleted during the log, and kept for some more days.

@@ -252,6 +252,45 @@ fn reads_that_have_ended_do_not_justify_a_move() {
 }
 
 #[test]
+fn reads_that_fade_do_not_justify_a_move() {
+    let compare = |half_life_days: f64| {
+        let rows = (0..20).map(|key| format!("b,{key},{TB},2023-01-01T00:00:00Z,GLACIER_IR\n"));
+        let inventory =
+            format!("Bucket,Key,Size,LastModifiedDate,StorageClass\n{}", String::from_iter(rows));
+
+        let reads = (0..=200_u64).map(|day| {
+            let bytes = (TB as f64 / 2.0 * 0.5_f64.powf(day as f64 / half_life_days)) as u64;
+            line(day, &(day % 20).to_string(), "GET", TB).replace(",\n", &format!(",{bytes}\n"))
+        });
+        let log = read_with_inventory(&String::from_iter(reads), &inventory);
+        Simulation::with_rules(books::builtin(), log, "").compare(&Assumptions::default())
+    };
+
+    assert_eq!(compare(f64::INFINITY).recommended, "backblaze-b2");
+
+    let fading = compare(220.0);
+    assert_eq!(fading.recommended, option::STAY, "{:?}", fading.verdict);
+    assert!(fading.verdict.concat().contains("falling by 9 %"), "{:?}", fading.verdict);
+}
+
+#[test]
+fn the_saving_on_shrinking_data_is_an_upper_bound() {
+    let uncertainties = |half_life_days: f64| {
+        let size = |day: u64| (TB as f64 * 0.5_f64.powf(day as f64 / half_life_days)) as u64;
+        let days = (14..120).map(|day| {
+            line(day, &day.to_string(), "PUT", size(day))
+                + &line(day, &(day - 14).to_string(), "DELETE", size(day - 14))
+        });
+
+        let hosting = Simulation::new(&String::from_iter(days)).compare(&outside());
+        find(&hosting, "backblaze-b2").uncertainties.concat()
+    };
+
+    assert!(uncertainties(365.0).contains("the data shrinks"));
+    assert!(!uncertainties(f64::INFINITY).contains("the data shrinks"));
+}
+
+#[test]
 fn reads_that_have_just_begun_rule_out_retrieval_fees() {
     let hosting = reading_on(168..180, 2, &Assumptions::default());
 
