@@ -80,9 +80,12 @@ impl<'a> Estimator<'a> {
         let months =
             |loads: &Vec<Load<'_>>| loads.iter().map(|load| price(load).month_nanousd()).collect();
 
+        let expected = Vec::from_iter(self.expected.iter().map(&price));
+
         Estimate {
             costs: Costs { exit_fee_nanousd: amount(exit_fee), ..price(&self.logged) },
-            expected_months: months(&self.expected),
+            expected_months: expected.iter().map(Costs::month_nanousd).collect(),
+            expected_egress_nanousd: expected.iter().map(|costs| costs.egress_nanousd).sum(),
             other_months: self.others.iter().map(months).collect(),
         }
     }

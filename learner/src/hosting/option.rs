@@ -51,6 +51,9 @@ pub struct HostingOption {
     /// The same in each other scenario.
     #[serde(skip)]
     pub scenario_costs_nanousd: Vec<i128>,
+    /// The part of the ranked cost that is egress.
+    #[serde(skip)]
+    pub forecast_egress_nanousd: i128,
     /// The fees of the transitions that are due as soon as its rules take effect. The first month includes them.
     pub transition_fee_nanousd: i128,
     /// From 1, by the ranked cost. Options with an objection come last.
@@ -81,6 +84,7 @@ pub struct Costs {
 pub(super) struct Estimate {
     pub costs: Costs,
     pub expected_months: Vec<i128>,
+    pub expected_egress_nanousd: i128,
     /// For each other scenario.
     pub other_months: Vec<Vec<i128>>,
 }
@@ -131,7 +135,7 @@ pub struct CloudClass {
 
 impl HostingOption {
     pub(super) fn new(name: &str, description: String, kind: Kind, estimate: Estimate) -> Self {
-        let Estimate { costs, expected_months, other_months } = estimate;
+        let Estimate { costs, expected_months, expected_egress_nanousd, other_months } = estimate;
         let total = |months: &[i128]| months.iter().sum::<i128>() + costs.exit_fee_nanousd;
 
         let is_moved = !matches!(kind, Kind::Feature(_) | Kind::Cache { .. });
@@ -164,6 +168,7 @@ impl HostingOption {
             ranked_cost_nanousd: total(&expected_months),
             scenario_costs_nanousd: other_months.iter().map(|months| total(months)).collect(),
             forecast_months_nanousd: expected_months,
+            forecast_egress_nanousd: expected_egress_nanousd,
             transition_fee_nanousd: 0,
             rank: 0,
             redundancy: if is_moved { "provider's" } else { "as today" }.to_owned(),

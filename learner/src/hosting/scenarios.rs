@@ -44,7 +44,7 @@ pub struct Scenario {
 pub struct Demand {
     /// The share of the expected uploads.
     pub upload_share: f64,
-    /// The reads as a share of the log's average, and the same for those that pay the current provider's egress.
+    /// The share of the expected reads, and the same for those that pay the current provider's egress.
     pub read_share: f64,
     pub outside_read_share: f64,
     /// Whether the reads also change in proportion to the stored bytes.

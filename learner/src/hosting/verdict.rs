@@ -18,8 +18,8 @@ const MARGIN_PERCENT: i128 = 10;
 /// egress.
 const RULES_MARGIN_PERCENT: i128 = 3;
 
-/// The log confirms a forecast saving if it shows at least this part of it, both as shares of the cost.
-const CONFIRMING_PART: f64 = 3.0;
+/// The log confirms a forecast saving unless the forecast is this many times larger, both as shares of the cost.
+const UNCONFIRMED_TIMES: f64 = 3.0;
 const UNCONFIRMED: &str = "it would have saved far less in the period of the log";
 
 pub struct Judge<'a> {
@@ -69,8 +69,8 @@ impl Judge<'_> {
     /// The option to recommend at the current provider without a cluster.
     pub fn best_provider_feature<'o>(&self, options: &'o [HostingOption]) -> &'o HostingOption {
         let stay = &options[0];
-        let egress = self.over_ranking(stay.costs.egress_nanousd);
-        let margin = (stay.ranked_cost_nanousd - egress) / 100 * RULES_MARGIN_PERCENT;
+        let without_egress = stay.ranked_cost_nanousd - stay.forecast_egress_nanousd;
+        let margin = without_egress / 100 * RULES_MARGIN_PERCENT;
 
         // The forecast only estimates when clients delete objects, whereas the log shows it.
         let saves_in_log = |option: &HostingOption| {
@@ -213,7 +213,7 @@ impl Judge<'_> {
     fn is_unconfirmed(&self, stay: &HostingOption, option: &HostingOption) -> bool {
         let forecast_share =
             1.0 - option.ranked_cost_nanousd as f64 / stay.ranked_cost_nanousd as f64;
-        let confirming = forecast_share * stay.month_nanousd as f64 / CONFIRMING_PART;
+        let confirming = forecast_share * stay.month_nanousd as f64 / UNCONFIRMED_TIMES;
 
         forecast_share > 0.0
             && self.logged_saving(stay, option).is_some_and(|saving| saving < confirming)
