@@ -108,17 +108,20 @@ impl Recorder {
     }
 
     pub fn write(&self, line: &Line) -> Result<(), Error> {
-        match line {
-            Line::Ok { .. } => self.acknowledged.fetch_add(1, Ordering::Relaxed),
-            Line::Start { .. } => self.restarts.fetch_add(1, Ordering::Relaxed),
-            _ => 0,
-        };
         let mut text = serde_json::to_vec(line)
             .map_err(|source| Error::Json { what: "a line of the history".to_owned(), source })?;
         text.push(b'\n');
         // A poisoned lock means that another writer panicked. It had written whole lines only.
         let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
-        writer.write_all(&text).map_err(Error::file("write", &self.path))
+        writer.write_all(&text).map_err(Error::file("write", &self.path))?;
+
+        // A fault ends once the count rises, and its end must follow the counted line in the history.
+        match line {
+            Line::Ok { .. } => self.acknowledged.fetch_add(1, Ordering::Relaxed),
+            Line::Start { .. } => self.restarts.fetch_add(1, Ordering::Relaxed),
+            _ => 0,
+        };
+        Ok(())
     }
 
     pub fn flush(&self) -> Result<(), Error> {

@@ -22,8 +22,8 @@ const UNSERVED_MAX: Duration = Duration::from_secs(4);
 const HEALED_MAX: Duration = Duration::from_secs(20);
 
 /// How long a run continues past its time until every kind of fault has come, and nodes were started
-/// again often enough.
-const OVERTIME_MAX: Duration = Duration::from_secs(90);
+/// again often enough. On a busy machine, one round of the process faults takes four minutes.
+const OVERTIME_MAX: Duration = Duration::from_secs(240);
 
 const POLL: Duration = Duration::from_millis(50);
 
