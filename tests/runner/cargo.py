@@ -57,12 +57,20 @@ def programs(*names: str) -> list[str]:
     return ["--workspace", *(f"--bin={name}" for name in names)]
 
 
-def build(session: Session, variant: Variant, selection: Sequence[str], *, deny_warnings: bool = False) -> bool:
+def build(
+    session: Session,
+    variant: Variant,
+    selection: Sequence[str],
+    *,
+    deny_warnings: bool = False,
+    low_priority: bool = False,
+) -> bool:
     """Builds the selected targets, and records the duration of each compilation."""
     timings = variant.target_dir / "cargo-timings"
     shutil.rmtree(timings, ignore_errors=True)
 
-    command = ["cargo", "build", *selection, "--locked", "--timings", *variant.options]
+    prefix = processes.LOW_PRIORITY if low_priority else []
+    command = [*prefix, "cargo", "build", *selection, "--locked", "--timings", *variant.options]
     code = processes.run(command, BUILD_TIMEOUT_S, variant.env())
     _keep_timings(session, variant, timings / "cargo-timing.html")
 

@@ -3,8 +3,9 @@
 from collections.abc import Sequence
 from functools import partial
 
-from runner import cargo, checks, installs, releases, rust, suites
+from runner import cargo, checks, installs, releases, rust, sampling, suites
 from runner.cargo import DEV, OPTIMISED, Variant
+from runner.processes import ROOT
 from runner.rust import Queue
 from runner.session import CORES, Session
 
@@ -24,19 +25,8 @@ SAMPLE_PERCENT = 25
 STATE_MACHINE = "vaultaire-proto"
 STATE_MACHINE_PERCENT = 4
 
-# `--all` leaves these searches over many simulations to `--soak`, and the marked tests of these files.
+# `--all` leaves these searches over many simulations to `--soak`.
 SOAK_TESTS = ["a_crash_at_any_step", "an_unattended_cluster_repeats", "disasters_cost_nothing", "what_is_planted"]
-SOAK_SUITES = [
-    "soak",
-    "test_campaigns",
-    "test_cases",
-    "test_health",
-    "test_kubernetes",
-    "test_lanes",
-    "test_metadata_damage",
-    "test_policies",
-    "test_setup",
-]
 
 # The default tier leaves these packages to `--all`, because they add minutes to a first build.
 COSTLY_TO_BUILD = ["vaultaire-functions", "vaultaire-jepsen", "vaultaire-benches"]
@@ -125,26 +115,24 @@ def everything(session: Session) -> None:
         return
 
     session.start("lints without test features", checks.without_test_features)
-    sample = _share_of_cases(session, SAMPLE_PERCENT)
-    unit = Queue("unit", _tests_except([STATE_MACHINE, *COMPUTE]), variables=sample)
+    unit = Queue(
+        "unit",
+        _tests_except([STATE_MACHINE, *COMPUTE]),
+        skip=sampling.omitted(sampling.LONG_UNIT_TESTS, session.seed),
+        variables=_share_of_cases(session, SAMPLE_PERCENT),
+    )
     session.step("unit tests", lambda: rust.test(session, unit))
 
     if not (_build_server(session, OPTIMISED, []) and installing.result()):
         return
 
-    selection = [*cargo.packages(COMPUTE), "--tests"]
-    if not session.step("build optimised tests", lambda: cargo.build(session, OPTIMISED, selection)):
-        return
-
-    # The tests that compute use the time in which real processes wait.
-    session.start("state machine", lambda: rust.test(session, _state_machine(session)))
-    compute = Queue(
-        "compute", selection, OPTIMISED, skip=SOAK_TESTS, threads=CORES, low_priority=True, variables=sample
-    )
-    session.start("simulations and properties", lambda: rust.test(session, compute))
+    # The tests that compute, and their build, use the time in which real processes wait.
+    session.start("tests that compute", lambda: _compute(session))
 
     # The suites keep two cores busy, and would slow the end-to-end tests towards their timeouts.
-    session.step("end-to-end tests", lambda: rust.test(session, Queue("end-to-end", END_TO_END, server=OPTIMISED)))
+    omitted = sampling.omitted(sampling.LONG_END_TO_END_TESTS, session.seed)
+    processes = Queue("end-to-end", END_TO_END, skip=omitted, server=OPTIMISED)
+    session.step("end-to-end tests", lambda: rust.test(session, processes))
     session.step("clients and faults", lambda: suites.test(session, OPTIMISED, ["tests/suites", "-m", "not soak"]))
 
 
@@ -159,22 +147,48 @@ def soak(session: Session, keywords: Sequence[str]) -> None:
         race = Queue("compute", [*cargo.packages(["vaultaire-router"]), "--tests"], only=[RACE_TEST], variables=reads)
         session.step("100,000 racing reads", lambda: rust.test(session, race))
 
-        journal = Queue("unit", [*cargo.packages(["vaultaire-cluster"]), "--tests"], only=["journal::"])
-        session.step("journal corruption", lambda: rust.test(session, journal))
+        packages = cargo.packages(["vaultaire-cluster", "vaultaire-jepsen"])
+        unit = Queue("unit", [*packages, "--tests"], only=["journal::", *sampling.LONG_UNIT_TESTS])
+        session.step("long unit tests", lambda: rust.test(session, unit))
+
+        end_to_end(session, sampling.LONG_END_TO_END_TESTS, OPTIMISED, show_output=False)
 
         compute = Queue("compute", [*cargo.packages([STATE_MACHINE, *COMPUTE]), "--tests"], OPTIMISED)
         session.step("simulations and properties", lambda: rust.test(session, compute))
 
     programs = cargo.programs("vaultaire-simulate", "vaultaire-model")
     if session.step("build simulators", lambda: cargo.build(session, OPTIMISED, programs)):
-        tests = [*(f"tests/suites/{name}.py" for name in SOAK_SUITES), "-m", "soak"]
+        files = sorted(path.name for path in (ROOT / "tests/suites").glob("test_*.py"))
+        tests = [*(f"tests/suites/{name}" for name in ["soak.py", *files]), "-m", "soak"]
         _run_suites(session, OPTIMISED, list(installs.INSTALLERS), tests, workers=1, only=keywords)
 
 
-def _state_machine(session: Session) -> Queue:
-    selection = [*cargo.packages([STATE_MACHINE]), "--tests"]
-    variables = _share_of_cases(session, STATE_MACHINE_PERCENT)
-    return Queue("state-machine", selection, threads=1, low_priority=True, variables=variables)
+def _compute(session: Session) -> bool:
+    # These tests come first, because the build takes cargo's lock, which the end-to-end tests need to begin.
+    state_machine = Queue(
+        "state-machine",
+        [*cargo.packages([STATE_MACHINE]), "--tests"],
+        skip=sampling.omitted(sampling.LONG_STATE_MACHINE_TESTS, session.seed),
+        threads=CORES,
+        low_priority=True,
+        variables=_share_of_cases(session, STATE_MACHINE_PERCENT),
+    )
+    session.step("state machine", lambda: rust.test(session, state_machine))
+
+    selection = [*cargo.packages(COMPUTE), "--tests"]
+    if not session.step("build optimised tests", lambda: cargo.build(session, OPTIMISED, selection, low_priority=True)):
+        return False
+
+    simulations = Queue(
+        "compute",
+        selection,
+        OPTIMISED,
+        skip=[*SOAK_TESTS, *sampling.omitted(sampling.LONG_COMPUTE_TESTS, session.seed)],
+        threads=CORES,
+        low_priority=True,
+        variables=_share_of_cases(session, SAMPLE_PERCENT),
+    )
+    return session.step("simulations and properties", lambda: rust.test(session, simulations))
 
 
 def _share_of_cases(session: Session, percent: int) -> list[tuple[str, str]]:

@@ -13,7 +13,7 @@ import pytest
 
 import metadata_nodes
 import mounted_nodes
-from runner import installs, processes
+from runner import installs, processes, sampling
 
 SETTINGS = "VAULTAIRE_SUITE_SETTINGS"
 TIMEOUT_S = 900
@@ -121,6 +121,16 @@ class ImmediateFailures:
     def pytest_runtest_logreport(self, report):
         if report.failed:
             print(f"\nFAILED {report.nodeid}\n{report.longreprtext}", flush=True)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Marks the sampled tests that this seed omits, before `-m` selects by the mark."""
+    seed = json.loads(os.environ[SETTINGS])["seed"]
+    sampled = [item for item in items if item.get_closest_marker("sampled") and not item.get_closest_marker("soak")]
+
+    for item in sampling.omitted(sampled, seed):
+        item.add_marker(pytest.mark.soak)
 
 
 def pytest_configure(config):

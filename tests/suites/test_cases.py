@@ -1,8 +1,6 @@
 """One test for each case of the scripts `tests/clients/*/run`."""
 
 import ast
-import json
-import os
 
 import pytest
 
@@ -46,9 +44,8 @@ SOAK = {
     "questions": ["half-a-year", "kills", "terraform"],
 }
 
-# Of their other cases, `--all` runs every second one, and `--soak` the rest. The seed selects the half.
-HALVED = {"adoption", "applications", "console", "integrity", "questions", "regions", "stores"}
-SEED = json.loads(os.environ["VAULTAIRE_SUITE_SETTINGS"])["seed"]
+# `--all` runs only a sample of their other cases.
+SAMPLED = {"adoption", "applications", "console", "integrity", "questions", "regions", "stores"}
 
 
 def cases(subject, without=()):
@@ -61,11 +58,8 @@ def cases(subject, without=()):
     long = SOAK.get(subject, [])
     assert set(long) <= set(names), f"{subject}/run lacks a case that SOAK names"
 
-    if subject in HALVED:
-        short = [name for name in names if name not in long]
-        long = [*long, *short[SEED % 2 :: 2]]
-
-    marked = [pytest.param(name, marks=pytest.mark.soak if name in long else ()) for name in names]
+    others = pytest.mark.sampled if subject in SAMPLED else ()
+    marked = [pytest.param(name, marks=pytest.mark.soak if name in long else others) for name in names]
     return pytest.mark.parametrize("case", [case for case in marked if case.values[0] not in without])
 
 

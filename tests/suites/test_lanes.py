@@ -5,11 +5,11 @@ import pytest
 from lane import LANES
 from runner.installs import LANE_TOOLS
 
-# These clients start an interpreter for each operation, so `--all` runs each with one scheme.
-SOAK = {("awscli", "tls"), ("awscli_debian", "http"), ("s3cmd", "tls")}
+# These clients start an interpreter for each operation.
+SLOW = {"awscli", "awscli_debian", "s3cmd"}
 
 PAIRS = [
-    pytest.param(client, scheme, marks=pytest.mark.soak if (client, scheme) in SOAK else ())
+    pytest.param(client, scheme, marks=pytest.mark.sampled if client in SLOW or scheme == "tls" else ())
     for client in LANES
     for scheme in ("http", "tls")
 ]

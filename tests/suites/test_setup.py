@@ -70,6 +70,7 @@ def printed(text, label):
     return re.search(rf"^  {label} +(\S+)", text, re.MULTILINE)[1]
 
 
+@pytest.mark.sampled
 def test_setup_makes_a_cluster_of_three_tls_nodes_in_seven_commands(network, package):
     one, two, three = (installed(network, package, number) for number in (1, 2, 3))
 
@@ -119,6 +120,7 @@ def test_setup_makes_a_cluster_of_three_tls_nodes_in_seven_commands(network, pac
     wait_until(lambda: two.attempt("vaultaire info").returncode == 0, "the node after a reboot")
 
 
+@pytest.mark.sampled
 def test_setup_of_one_node_can_be_repeated_extended_and_restored(network, package):
     machine = installed(network, package, 1, disks=3)
     setup = f"vaultaire setup --name {machine.name} --disk /mnt/disk1 --disk /mnt/disk2"
@@ -197,6 +199,7 @@ def test_setup_of_one_node_can_be_repeated_extended_and_restored(network, packag
     assert get(machine, first, through=machine) == BODY
 
 
+@pytest.mark.sampled
 def test_setup_takes_a_certificate_and_adds_a_disk(network, package):
     machine = installed(network, package, 1, disks=3)
     machine.run("""
@@ -226,6 +229,7 @@ def test_setup_takes_a_certificate_and_adds_a_disk(network, package):
     assert "set up before" in machine.refusal("vaultaire setup")
 
 
+@pytest.mark.sampled
 def test_setup_refuses_a_disk_of_an_earlier_cluster(network, package):
     machine = installed(network, package, 1, disks=2)
     setup = f"vaultaire setup --name {machine.name} --disk /mnt/disk1"

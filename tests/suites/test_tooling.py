@@ -8,7 +8,7 @@ import pytest
 
 import cluster
 import server_logs
-from runner import installs, processes, report
+from runner import installs, processes, report, sampling
 
 
 @pytest.mark.parametrize(
@@ -62,3 +62,11 @@ def test_a_filter_that_runs_no_test_is_reported():
     assert report.filters_without_result([ran, skipped], ["boto3", "s3fs", "typo"]) == ["s3fs", "typo"]
     assert not report.filters_without_result([ran], [])
     assert report.filters_without_result([skipped], [])
+
+
+def test_consecutive_seeds_run_each_sampled_test_once():
+    tests = range(11)
+    seeds = range(2**32, 2**32 + sampling.SEEDS_PER_ROUND)
+
+    ran = [test for seed in seeds for test in tests if test not in sampling.omitted(tests, seed)]
+    assert sorted(ran) == list(tests)
