@@ -37,6 +37,7 @@ pub mod unread;
 pub mod usage;
 pub mod warnings;
 mod cluster_actions;
+mod saving_limit;
 
 #[cfg(test)]
 mod tests;
@@ -116,6 +117,12 @@ pub struct Advice {
     pub lacks_present_rules: bool,
     /// Why the savings of transitions and moves are only upper bounds. Each text continues "because".
     pub uncertainties: Vec<String>,
+    /// The same for what only the monthly forecast shows.
+    #[serde(skip)]
+    pub forecast_uncertainties: Vec<String>,
+    /// Why the best change of transitions is not recommended. The text continues "because".
+    #[serde(skip)]
+    pub rejection: Option<String>,
     #[serde(skip)]
     pub has_cold_objects: bool,
     /// Whether the log overwrites blobs at Azure, where they keep their tier.

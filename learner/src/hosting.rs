@@ -10,6 +10,7 @@
 //! option       one row of the comparison     features   the rules of each way of staying
 //! estimator    loads -> the rows             verdict    the rows -> the one to use
 //! notes        what could change the result  setup      a row -> its configuration and commands
+//! rule_check   the advice -> without transitions that lose in the forecast
 //! destination  a version -> its use of own disks and of another provider
 //! ```
 
@@ -31,6 +32,7 @@ mod background;
 mod estimator;
 mod verdict;
 mod notes;
+pub mod rule_check;
 pub mod setup;
 
 #[cfg(test)]

@@ -117,7 +117,7 @@ pub struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    fn rules(&self) -> Option<Action> {
+    pub(super) fn rules(&self) -> Option<Action> {
         let (advice, month) = (self.advice, self.advice.outlook.month());
         let title = match (&advice.rules[..], &advice.dropped_rules[..]) {
             ([], []) if month.saving_nanousd <= 0 => return None,
@@ -148,9 +148,8 @@ impl Writer<'_> {
             1 => ".".to_owned(),
             months => format!("; the moves have paid for themselves within {months} months."),
         };
-        details.extend(
-            uncertainty_in_words(&advice.uncertainties).map(|sentence| format!(" {sentence}")),
-        );
+        let uncertainties = [&advice.forecast_uncertainties[..], &advice.uncertainties].concat();
+        details.extend(uncertainty_in_words(&uncertainties).map(|sentence| format!(" {sentence}")));
         let assumes_growth = self.relies_on_growth();
         if assumes_growth {
             details += " The forecast assumes that the data keeps growing as in the log. If uploads replace \
@@ -172,7 +171,7 @@ impl Writer<'_> {
             advice.logged.is_none() || month.saving_low_nanousd * 2 < month.saving_nanousd;
         Some(Action {
             commands: self.set_rules(),
-            is_at_most: has_wide_range || assumes_growth || !advice.uncertainties.is_empty(),
+            is_at_most: has_wide_range || assumes_growth || !uncertainties.is_empty(),
             ..Action::new(ActionKind::Rules, title, month.saving_nanousd, details)
         })
     }

@@ -90,6 +90,27 @@ impl Outlook {
         Self { months: (0..MONTHS).map(promise).collect() }
     }
 
+    /// Takes these monthly savings as the expected ones if their year is below the range. Returns the share of the
+    /// year's saving that remains.
+    pub fn limit_to(&mut self, savings_nanousd: &[i128]) -> Option<f64> {
+        let year = *self.months.last()?;
+        let limit: i128 = savings_nanousd.iter().take(MONTHS).sum();
+        if limit >= year.saving_low_nanousd || year.saving_nanousd <= 0 {
+            return None;
+        }
+
+        let [_, below] = MARGIN_SHARES;
+        let mut saved = 0;
+        for (promise, saving) in self.months.iter_mut().zip(savings_nanousd) {
+            saved += saving;
+            let low = saved - (below * saved.abs() as f64) as i128;
+
+            promise.saving_nanousd = promise.saving_nanousd.min(saved);
+            promise.saving_low_nanousd = promise.saving_low_nanousd.min(low);
+        }
+        Some(limit as f64 / year.saving_nanousd as f64)
+    }
+
     /// The expected figures for an average month of the year.
     pub fn month(&self) -> Promise {
         let (year, months) = (self.months.last().copied().unwrap_or_default(), MONTHS as i128);

@@ -93,6 +93,10 @@ impl Advice {
             );
         }
         warnings.extend(self.withheld_expiration());
+        if let Some(reason) = &self.rejection {
+            warnings
+                .push(format!("a change of the transitions is not recommended, because {reason}"));
+        }
         if self.may_have_autoclass() {
             warnings.push(format!(
                 "some objects are not in {}, and --lifecycle does not show whether Autoclass moves \

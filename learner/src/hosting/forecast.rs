@@ -39,6 +39,13 @@ use crate::pricing::{Itinerary, Mover, Prices, charge_moves};
 const RECENT_LOAD_S: u64 = 90 * DAY_S;
 const RECENT_LOAD_PART: u128 = 5;
 
+/// Data of this age shows that clients have no shorter retention, if it is at least this part of all bytes.
+const AGED_S: u64 = 3 * 365 * DAY_S;
+const AGED_PART: u128 = 20;
+
+/// An unknown retention matters if more than this part of all bytes is forecast to stay.
+const UNLIMITED_PART: u128 = 3;
+
 /// The inputs that all threads share.
 pub struct Forecaster<'a> {
     replay: Replay<'a>,
@@ -67,6 +74,9 @@ pub struct ForecastSums {
     retained: Series,
     reread: Series,
     recent_load_bytes: u128,
+    aged_bytes: u128,
+    /// The existing versions that nothing is expected to delete, in parts of [`WHOLE`].
+    unlimited_bytes: i128,
     uploads: UploadSums,
     stores: Vec<StoreSums>,
 }
@@ -110,6 +120,8 @@ pub struct Forecast {
     pub has_single_run: bool,
     /// Whether much of the data was loaded too recently for the log to show how often it is read.
     pub has_recent_load: bool,
+    /// Whether much of the data is forecast to stay, but is too young to rule out that clients delete it.
+    may_have_retention: bool,
 }
 
 pub struct StayingForecast {
@@ -198,6 +210,10 @@ impl<'a> Forecaster<'a> {
             sums.recent_load_bytes += u128::from(life.size_bytes);
         }
 
+        if life.created_s + AGED_S <= self.replay.window.until_s && !life.has_ended {
+            sums.aged_bytes += u128::from(life.size_bytes);
+        }
+
         let is_reread = !life.reads.is_empty() && !self.is_renewed(version);
         let rereads = is_reread.then(|| Rereads::of(&version.life, self.replay.window)).flatten();
 
@@ -246,6 +262,10 @@ impl<'a> Forecaster<'a> {
 
         self.store(&mut sums.stored, outcome, size_bytes, outcome.origin_s, end_s);
         sums.uploads.add(outcome);
+
+        if !outcome.is_upload && end_s.is_none() {
+            sums.unlimited_bytes += i128::from(size_bytes) * outcome.weight;
+        }
 
         if let Some(rereads) = outcome.rereads {
             self.store(
@@ -435,6 +455,8 @@ impl<'a> Forecaster<'a> {
             })
         });
 
+        let unlimited_bytes = (sums.unlimited_bytes / WHOLE).cast_unsigned();
+
         Ok(Forecast {
             staying: staying.collect::<Result<_, Error>>()?,
             coldest_nanousd: costs(&sums.coldest),
@@ -444,6 +466,8 @@ impl<'a> Forecaster<'a> {
             uploads: sums.uploads.per_month(),
             stores: stores.collect(),
             has_recent_load: sums.recent_load_bytes * RECENT_LOAD_PART > remaining_bytes,
+            may_have_retention: unlimited_bytes * UNLIMITED_PART > remaining_bytes
+                && sums.aged_bytes * AGED_PART < remaining_bytes,
             has_single_run: self.turnover.has_single_run(),
         })
     }
@@ -464,6 +488,10 @@ impl Forecast {
             (
                 self.has_recent_load,
                 "much of the data was loaded too recently to show how often it is read",
+            ),
+            (
+                self.may_have_retention,
+                "clients may have a retention that the data has not reached yet",
             ),
         ];
         reasons
@@ -494,6 +522,8 @@ impl ForecastSums {
         self.retained.merge(&other.retained);
         self.reread.merge(&other.reread);
         self.recent_load_bytes += other.recent_load_bytes;
+        self.aged_bytes += other.aged_bytes;
+        self.unlimited_bytes += other.unlimited_bytes;
         self.uploads.merge(other.uploads);
 
         for (own, theirs) in self.stores.iter_mut().zip(&other.stores) {

@@ -6,6 +6,7 @@ mod cache;
 mod forecasts;
 mod one_zone;
 mod ranking;
+mod rule_checks;
 mod setups;
 mod steady_buckets;
 mod traffic;

@@ -324,8 +324,8 @@ impl Judge<'_> {
 
         (!recommended.moves_data() && cheapest.moves_data()).then(|| {
             format!(
-                "Without a move, colder storage classes may lower the cost to {} over {} months. Only a longer \
-                 log can show that.",
+                "Without a move, colder storage classes may lower the cost to {} over {} months, plus their \
+                 retrieval fees. Only a longer log can show that.",
                 dollars(floor),
                 self.assumptions.months
             )
@@ -418,7 +418,7 @@ fn ways_of_staying(options: &[HostingOption]) -> impl Iterator<Item = &HostingOp
 }
 
 /// The index of a scenario in which an option costs more than another.
-fn losing_scenario(option: &HostingOption, other: &HostingOption) -> Option<usize> {
+pub fn losing_scenario(option: &HostingOption, other: &HostingOption) -> Option<usize> {
     let mut costs = option.scenario_costs_nanousd.iter().zip(&other.scenario_costs_nanousd);
     costs.position(|(own, theirs)| own > theirs)
 }

@@ -92,28 +92,47 @@ struct Scan<'a> {
 
 impl<'a> Workload<'a> {
     pub fn measure(inputs: Inputs<'a>) -> Result<Self, Error> {
+        let mut ways = Vec::new();
+        for feature in features::available(inputs) {
+            ways.push((feature, features::rules(inputs, feature)?));
+        }
+
+        Self::under(inputs, &ways, &destination::all(inputs))
+    }
+
+    /// Measures only the current and the recommended transitions, both with the expiration of `--keep-versions`.
+    pub fn of_transitions(inputs: Inputs<'a>) -> Result<Self, Error> {
+        let buckets = inputs.log.names.buckets.iter();
+        let current = buckets.map(|bucket| features::with_expiration(inputs, bucket)).collect();
+        let new = features::rules(inputs, Feature::LifecycleRules)?;
+
+        Self::under(inputs, &[(Feature::Stay, current), (Feature::LifecycleRules, new)], &[])
+    }
+
+    /// `ways` has each way of staying, with the rules of each bucket.
+    fn under(
+        inputs: Inputs<'a>,
+        ways: &[(Feature, Vec<Lifecycle>)],
+        destinations: &[Destination<'a>],
+    ) -> Result<Self, Error> {
         let Inputs { log, book, options, assumptions, .. } = inputs;
         let survey = Survey::new(log, book, options)?;
         let window = survey.window;
 
-        let destinations = destination::all(inputs);
-        let available = features::available(inputs);
         let buckets = log.names.buckets.iter();
         let retention_s = u64::from(assumptions.backup_days) * DAY_S;
 
         let mut feature_rules = vec![Vec::new(); buckets.len()];
-        for feature in &available {
-            for (of_bucket, rules) in
-                feature_rules.iter_mut().zip(features::rules(inputs, *feature)?)
-            {
-                of_bucket.push(rules);
+        for (_, by_bucket) in ways {
+            for (of_bucket, rules) in feature_rules.iter_mut().zip(by_bucket) {
+                of_bucket.push(rules.clone());
             }
         }
 
         let scan = Scan {
             survey: &survey,
             feature_rules,
-            feature_count: available.len(),
+            feature_count: ways.len(),
             coldest_rules: buckets
                 .clone()
                 .map(|bucket| features::coldest_rules(inputs, bucket))
@@ -121,8 +140,8 @@ impl<'a> Workload<'a> {
             moved_rules: buckets.map(|bucket| features::with_expiration(inputs, bucket)).collect(),
             retention_s,
             months: assumptions.months,
-            forecaster: Forecaster::new(&survey, &destinations, assumptions.months, retention_s)?,
-            destinations: &destinations,
+            forecaster: Forecaster::new(&survey, destinations, assumptions.months, retention_s)?,
+            destinations,
         };
 
         let mut sums = scan.empty_sums();
@@ -134,10 +153,10 @@ impl<'a> Workload<'a> {
 
         let spans = Spans::new(window, log.last_s, &sums.has_reads_by_hour);
         let mut features = Vec::new();
-        for (feature, own) in available.into_iter().zip(&sums.features) {
+        for ((feature, _), own) in ways.iter().zip(&sums.features) {
             let bill = Bill::of(&own.ledger, &log.names)?.by_kind;
             let reads = own.reads.costs(book, window, spans)?;
-            features.push(FeatureBill { feature, bill, reads });
+            features.push(FeatureBill { feature: *feature, bill, reads });
         }
 
         Ok(Self {

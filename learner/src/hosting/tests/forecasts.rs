@@ -15,7 +15,7 @@ use crate::tests::read;
 const OBJECT_BYTES: u64 = 200 * GIB;
 
 /// Every log ends before this day, and the 36 months of the ranking follow.
-const END_DAY: u64 = 600;
+pub const END_DAY: u64 = 600;
 const RANKING_DAYS: u64 = 1096;
 
 const COMPARED: [&str; 7] = [
@@ -29,16 +29,20 @@ const COMPARED: [&str; 7] = [
 ];
 
 #[derive(Clone, Debug)]
-struct Object {
-    key: String,
-    written: u64,
+pub struct Object {
+    pub key: String,
+    pub written: u64,
     /// By a client.
-    deleted: Option<u64>,
-    read_ages: Vec<u64>,
+    pub deleted: Option<u64>,
+    pub read_ages: Vec<u64>,
 }
 
 /// One object is written on each of some days, and is read three days later.
-fn uploads(prefix: &str, days: impl Iterator<Item = u64>, kept_days: Option<u64>) -> Vec<Object> {
+pub fn uploads(
+    prefix: &str,
+    days: impl Iterator<Item = u64>,
+    kept_days: Option<u64>,
+) -> Vec<Object> {
     let object = |(number, written)| Object {
         key: format!("{prefix}{number}/data"),
         written,
@@ -48,12 +52,12 @@ fn uploads(prefix: &str, days: impl Iterator<Item = u64>, kept_days: Option<u64>
     days.enumerate().map(object).collect()
 }
 
-fn daily_from(first_day: u64) -> std::ops::Range<u64> {
+pub fn daily_from(first_day: u64) -> std::ops::Range<u64> {
     first_day..END_DAY + RANKING_DAYS
 }
 
 /// A thousand objects that were written on one day.
-fn archive(day: u64) -> Vec<Object> {
+pub fn archive(day: u64) -> Vec<Object> {
     let objects = uploads("archive/", std::iter::repeat_n(day, 1000), None).into_iter();
     objects.map(|object| Object { read_ages: Vec::new(), ..object }).collect()
 }
@@ -111,7 +115,7 @@ fn forecast(objects: &[Object], rules: &[Value], log_days: u64) -> Hosting {
 }
 
 /// A log of some days, and the inventory at its end.
-fn logged(objects: &[Object], rules: &[Value], log_days: u64) -> Simulation {
+pub(super) fn logged(objects: &[Object], rules: &[Value], log_days: u64) -> Simulation {
     let lines = lines(objects, END_DAY - log_days..END_DAY);
     let log = read_with_inventory(&lines, &inventory(objects, rules));
 

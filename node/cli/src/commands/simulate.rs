@@ -26,6 +26,7 @@ use vaultaire_learner::bill::decisions::RecordingOptions;
 use vaultaire_learner::error::Error as LearnerError;
 use vaultaire_learner::guard;
 use vaultaire_learner::hosting::option::TIERING;
+use vaultaire_learner::hosting::rule_check::checked_advice;
 use vaultaire_learner::hosting::{Hosting, Inputs};
 use vaultaire_learner::lifecycle::file::LifecycleFile;
 use vaultaire_learner::live::terms;
@@ -104,7 +105,7 @@ fn simulate(args: &Args, invocation: Invocation, output: Output) -> Result<(), E
     let limits = ReadLimits { spills_unlogged: !args.compares(), ..ReadLimits::default() };
     let log = input.map(|input| input.read(&book, limits, output)).transpose()?;
     let advice = match &log {
-        Some(log) => Advice::of_log(log, &book, &options),
+        Some(log) => checked_advice(log, &book, &options),
         None => census(args, &book, &options)
             .and_then(|census| Advice::of_inventory(census, &book, &options)),
     };
