@@ -38,6 +38,13 @@ pub struct Promise {
     pub saving_high_nanousd: i128,
 }
 
+/// One month of another forecast.
+#[derive(Clone, Copy, Debug)]
+pub struct MonthLimit {
+    pub cost_nanousd: i128,
+    pub saving_nanousd: i128,
+}
+
 impl Outlook {
     /// Also adds the year of each folder to its costs.
     pub fn of(
@@ -90,25 +97,32 @@ impl Outlook {
         Self { months: (0..MONTHS).map(promise).collect() }
     }
 
-    /// Takes these monthly savings as the expected ones if their year is below the range. Returns the share of the
-    /// year's saving that remains.
-    pub fn limit_to(&mut self, savings_nanousd: &[i128]) -> Option<f64> {
-        let year = *self.months.last()?;
-        let limit: i128 = savings_nanousd.iter().take(MONTHS).sum();
-        if limit >= year.saving_low_nanousd || year.saving_nanousd <= 0 {
-            return None;
+    /// Lowers the figures to those of another forecast, if its saving is below the range. The range shrinks in
+    /// proportion.
+    pub fn limit_to(&mut self, limits: &[MonthLimit]) {
+        let Some(year) = self.months.last().copied() else { return };
+        let year_limit: i128 = limits.iter().take(MONTHS).map(|limit| limit.saving_nanousd).sum();
+        if year_limit >= year.saving_low_nanousd || year.saving_nanousd <= 0 {
+            return;
         }
 
-        let [_, below] = MARGIN_SHARES;
-        let mut saved = 0;
-        for (promise, saving) in self.months.iter_mut().zip(savings_nanousd) {
-            saved += saving;
-            let low = saved - (below * saved.abs() as f64) as i128;
+        let share = year_limit as f64 / year.saving_nanousd as f64;
+        let lowered = |saving: i128| saving.min((saving as f64 * share.max(0.0)) as i128);
 
-            promise.saving_nanousd = promise.saving_nanousd.min(saved);
-            promise.saving_low_nanousd = promise.saving_low_nanousd.min(low);
+        let mut cost = 0;
+        let mut saving = 0;
+        for (promise, limit) in self.months.iter_mut().zip(limits) {
+            cost += limit.cost_nanousd;
+            saving += limit.saving_nanousd;
+
+            let expected = promise.saving_nanousd.min(saving);
+            *promise = Promise {
+                cost_nanousd: promise.cost_nanousd.min(cost),
+                saving_nanousd: expected,
+                saving_low_nanousd: lowered(promise.saving_low_nanousd).min(expected),
+                saving_high_nanousd: lowered(promise.saving_high_nanousd).max(expected),
+            };
         }
-        Some(limit as f64 / year.saving_nanousd as f64)
     }
 
     /// The expected figures for an average month of the year.

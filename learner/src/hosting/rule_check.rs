@@ -4,6 +4,7 @@
 use vaultaire_proto::prices::Book;
 
 use crate::advice::Advice;
+use crate::advice::outlook::MonthLimit;
 use crate::error::Error;
 use crate::hosting::assumptions::Assumptions;
 use crate::hosting::estimator::Estimator;
@@ -52,10 +53,13 @@ pub fn checked_advice(log: &Log, book: &Book, options: &Options) -> Result<Advic
     }
 
     let months = current.forecast_months_nanousd.iter().zip(&new.forecast_months_nanousd);
-    let savings = Vec::from_iter(months.map(|(current, new)| current - new));
+    let limits = Vec::from_iter(months.map(|(current, new)| MonthLimit {
+        cost_nanousd: *current,
+        saving_nanousd: current - new,
+    }));
     let uncertainties = workload.uncertainties();
 
-    advice.limit_rule_saving(&savings, uncertainties, &options.invocation);
+    advice.limit_rule_saving(&limits, uncertainties, &options.invocation);
     Ok(advice)
 }
 

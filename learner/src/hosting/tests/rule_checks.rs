@@ -61,6 +61,10 @@ fn the_saving_of_transitions_is_no_higher_than_in_the_ranking() {
     let advice = checked(&simulation);
     assert_eq!(rules_action(&advice).unwrap().month_nanousd, month_nanousd);
 
+    let limited = advice.outlook.month();
+    assert!(limited.cost_nanousd <= year(option::STAY) / 12);
+    assert!(limited.saving_high_nanousd < simulation.advice.outlook.month().saving_high_nanousd);
+
     let by_prefix: i128 = advice.rules.iter().map(|row| row.coming_saving_nanousd).sum();
     assert!((by_prefix - month_nanousd).abs() < month_nanousd / 100);
 }
