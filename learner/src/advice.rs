@@ -123,6 +123,9 @@ pub struct Advice {
     /// Why the best change of transitions is not recommended. The text continues "because".
     #[serde(skip)]
     pub rejection: Option<String>,
+    /// The name of a recommended hosting option that has other lifecycle rules than this advice.
+    #[serde(skip)]
+    pub better_option: Option<String>,
     #[serde(skip)]
     pub has_cold_objects: bool,
     /// Whether the log overwrites blobs at Azure, where they keep their tier.
@@ -413,9 +416,21 @@ impl Advice {
         })
     }
 
+    /// A message that introduces the actions if the verdict recommends other rules.
+    pub fn about_better_option(&self) -> Option<String> {
+        let name = self.better_option.as_ref()?;
+
+        Some(format!(
+            "The recommended option, {name}, has its own lifecycle rules, which `--setup DIR` writes. The file of \
+             `--rules` and any transitions below are an alternative. Do not apply both, because each file \
+             replaces all rules of the bucket."
+        ))
+    }
+
     /// A message that explains why there is no action.
     pub fn nothing_to_do(&self) -> &'static str {
         match (self.rules_provider, self.change.present.rules.is_empty()) {
+            _ if self.better_option.is_some() => "There is no further recommendation.",
             (None, _) => "No lifecycle rules can be set here.",
             _ if !self.rules.is_empty() => "No lifecycle rule would save a cent a month.",
             (_, false) => "No change to the current rules is certain to save anything.",

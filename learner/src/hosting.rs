@@ -46,7 +46,7 @@ use crate::error::Error;
 use crate::hosting::assumptions::Assumptions;
 use crate::hosting::charges::MONTH_DAYS;
 use crate::hosting::estimator::Estimator;
-use crate::hosting::option::HostingOption;
+use crate::hosting::option::{Feature, HostingOption, Kind};
 use crate::hosting::verdict::Judge;
 use crate::hosting::workload::Workload;
 use crate::logs::Log;
@@ -159,6 +159,17 @@ impl Hosting {
         let mut ranked: Vec<&HostingOption> = self.options.iter().collect();
         ranked.sort_by_key(|option| option.rank);
         ranked
+    }
+
+    /// The name of the recommended option, if its transitions are neither the current ones nor those of the advice.
+    pub fn option_with_own_rules(&self) -> Option<&str> {
+        let option = self.options.iter().find(|option| option.name == self.recommended)?;
+        let (Kind::Feature(feature) | Kind::Cache { feature, .. }) = option.kind else {
+            return None;
+        };
+
+        let has_own_rules = matches!(feature, Feature::IntelligentTiering(_) | Feature::AgeRule);
+        has_own_rules.then_some(&option.name)
     }
 
     /// Explains the order and the amounts of the ranking.

@@ -129,6 +129,18 @@ def daily_dumps(job, folder, *, versions, rule=None, lock_days=0, options=()):
     return compare(job, folder, log, ["inventory.csv"], "--lifecycle", "present.json", *options)
 
 
+def test_the_recommendations_point_to_the_rules_of_the_verdict(job, tmp_path):
+    report = daily_dumps(job, tmp_path, versions=90, rule=expiration(90), options=["--min-saving", "100000"])
+    assert report["hosting"]["recommended"] == "intelligent-tiering"
+
+    inputs = ["--log", "log.csv", "--inventory", "inventory.csv", "--lifecycle", "present.json"]
+    line = [job.server, "simulate", *inputs, "--policies", "none", "--min-saving", "100000"]
+    text = subprocess.check_output(line, cwd=tmp_path, text=True, timeout=SIMULATION_MAX_S)
+
+    assert "intelligent-tiering, has its own lifecycle rules" in text
+    assert "is certain to" not in text
+
+
 def expiration(days, selection=None):
     return {"Filter": selection or {}, "NoncurrentVersionExpiration": {"NoncurrentDays": days}}
 

@@ -157,7 +157,7 @@ impl Writer<'_> {
         }
         if advice.logged.is_none() {
             details += " An inventory shows no deletions: for objects that your programs delete or \
-                        replace within months, the saving may be none. Pass a log with --log.";
+                        replace within months, the rules may raise the cost. Pass a log with --log.";
         }
         if self.provider == Provider::Azure && !advice.rules.is_empty() {
             details += &format!(" {AZURE_OVERWRITES}");

@@ -10,7 +10,7 @@ use vaultaire_proto::prices::Book;
 use crate::advice::forecast::{self, MONTHS, RuleEffects, acts_days};
 use crate::advice::habits::{ForecastBasis, Habits};
 use crate::advice::tree::Folder;
-use crate::advice::usage::{Group, PARTS, Period, SIZES_BYTES, Usage};
+use crate::advice::usage::{Group, PARTS, Period, SIZES_BYTES, Stock, Usage};
 use crate::lifecycle::{Lifecycle, Transition};
 
 /// A safety margin, since a log without reads does not prove that none will come. Each rule must still pay if every
@@ -228,16 +228,43 @@ impl Subject<'_> {
             gain = gain.lower(logged);
         }
 
+        if !self.evidence.has_log() {
+            let if_rotated = self.gain_if_rotated(&self.fate(dropped, &[]), &fate);
+            if if_rotated.proved() < 0.0 {
+                return gain.lower(if_rotated);
+            }
+        }
+
         if schedule.iter().all(|transition| self.is_outlived(*transition)) {
             return gain;
         }
         // Assume the worst case: objects are deleted just beyond the highest observed age.
-        let oldest_days = u32::try_from(self.oldest_days).unwrap_or(u32::MAX);
-        let expires_days =
-            Some(fate.expires_days.map_or(oldest_days, |days| days.min(oldest_days)));
-        let short = |fate| self.cost(&RuleEffects { expires_days, ..fate });
+        let short = |fate| self.cost(&self.until_oldest(&fate));
         let least = short(self.fate(dropped, &[])) - short(fate);
         gain.lower(least)
+    }
+
+    /// The saving over the whole life of as many new objects, if clients delete them at the highest observed age. An
+    /// inventory of rotating backups looks like that of a young archive.
+    fn gain_if_rotated(&self, kept: &RuleEffects, changed: &RuleEffects) -> Worth {
+        let youngest = self.usage.stock.keys().min_by_key(|(_, ages)| *ages);
+        let Some((upload_tier, _)) = youngest else { return Worth::default() };
+
+        let mut uploads = Usage::default();
+        for stock in self.usage.stock.values() {
+            uploads.stock.entry((*upload_tier, 0)).or_default().add(Stock { ages_s: 0, ..*stock });
+        }
+
+        let cost = |fate: &RuleEffects| self.cost_of(&uploads, &self.until_oldest(fate), 0.0);
+        cost(kept) - cost(changed)
+    }
+
+    /// The same effects if objects are deleted just beyond the highest observed age.
+    fn until_oldest(&self, fate: &RuleEffects) -> RuleEffects {
+        let oldest_days = u32::try_from(self.oldest_days).unwrap_or(u32::MAX);
+        let expires_days = fate.expires_days.map_or(oldest_days, |days| days.min(oldest_days));
+
+        RuleEffects { expires_days: Some(expires_days), ..fate.clone() }
     }
 
     /// Whether objects are known to outlive a transition plus the tier's minimum storage duration or first idle period.

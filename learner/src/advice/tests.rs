@@ -246,6 +246,38 @@ fn a_log_that_ends_in_a_burst_says_so() {
     assert!(!is_told(&calm) && is_told(&(calm + &(0..600).map(crawl).collect::<String>())));
 }
 
+/// Intelligent-Tiering costs more than STANDARD_IA for 30 days, and less only after 90.
+#[test]
+fn an_inventory_of_rotating_backups_gets_only_rules_that_pay_within_their_retention() {
+    let book = books::builtin();
+    let options = instant();
+
+    let rules = |kept_days: u64| {
+        let today_s = BEGAN_S + 400 * DAY_S;
+        let mut census = Census::new(&book, &options.present_rules, today_s);
+        census.begin_table(None);
+
+        for age_days in 0..kept_days {
+            census.add_current(Listing {
+                bucket: "b",
+                key: &format!("db/{age_days}"),
+                size_bytes: 200 << 30,
+                written_s: Some(today_s - age_days * DAY_S),
+                class: Some("STANDARD_IA"),
+                moved_s: None,
+                idle_days_max: None,
+                version: None,
+            });
+        }
+        told(&Advice::of_inventory(census, &book, &options).unwrap())
+    };
+
+    for kept_days in [30, 45, 60, 90, 130] {
+        assert_eq!(rules(kept_days), [""; 0], "{kept_days} days");
+    }
+    assert_eq!(rules(365).len(), 1);
+}
+
 #[test]
 fn an_inventory_alone_tells_what_nobody_reading_would_save() {
     let (book, options) = (books::builtin(), instant());

@@ -22,6 +22,7 @@ pub fn html(advice: &Advice, hosting: Option<&Hosting>) -> Html {
         section {
             h2 { "Recommendations" }
             @if hosting.is_some() { p { "These apply while the data stays at " (advice.provider) "." } }
+            @if let Some(message) = advice.about_better_option() { p { (message) } }
             @if advice.actions.is_empty() { p { (advice.nothing_to_do()) } }
             ol.actions {
                 @for (place, one) in advice.actions.iter().enumerate() { (action(advice, one, place)) }

@@ -123,9 +123,8 @@ fn simulate(args: &Args, invocation: Invocation, output: Output) -> Result<(), E
         providers: &request.providers,
         assumptions: &assumptions,
     });
-    let advice_text = advice::text(&advice);
     if output == Output::People {
-        print_early_findings(args, inputs, &advice_text)?;
+        print_early_findings(args, inputs, &advice::text(&advice))?;
     }
 
     let report = log.as_ref().filter(|_| args.compares());
@@ -140,6 +139,10 @@ fn simulate(args: &Args, invocation: Invocation, output: Output) -> Result<(), E
     }
 
     // The recommendations must not contradict the comparison.
+    let better_option = hosting.as_ref().and_then(Hosting::option_with_own_rules);
+    advice.better_option = better_option.map(str::to_owned);
+    let advice_text = advice::text(&advice);
+
     let allows_tiering = hosting.as_ref().is_none_or(|hosting| hosting.recommended == TIERING);
     if let Some(report) = report.as_ref().filter(|_| allows_tiering) {
         advice.add_cluster(report);

@@ -14,7 +14,9 @@ use crate::output::table;
 const RULES_MAX: usize = 20;
 
 pub fn text(advice: &Advice) -> String {
-    let parts = [paid(advice), actions(advice), rules(advice), unread(advice), bill(advice)];
+    let better_option = advice.about_better_option().unwrap_or_default();
+    let parts =
+        [paid(advice), better_option, actions(advice), rules(advice), unread(advice), bill(advice)];
     let parts = parts.iter().map(|part| part.trim_end()).filter(|part| !part.is_empty());
     parts.map(printable).collect::<Vec<_>>().join("\n\n")
 }
