@@ -155,18 +155,18 @@ class PlainClient:
         assert response.status == 200, f"{method} {key}: {response.status} {response.read()}"
         return response
 
-    def upload_slowly(self, key, content, seconds):
+    def upload_slowly(self, key, content, seconds, begin):
         headers = {"Content-Length": str(len(content))}
-        response = self.send("PUT", key, paced(content, seconds), headers)
+        response = self.send("PUT", key, paced(content, seconds, begin), headers)
         assert response.headers["ETag"].strip('"') == hashlib.md5(content).hexdigest()
 
-    def download_slowly(self, key, content, seconds):
+    def download_slowly(self, key, content, seconds, begin):
         """Reads the beginning over this time, while the rest waits in the buffers on the way."""
         # Otherwise the kernel would download the object ahead of this client.
         self.connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 * 1024)
 
         response = self.send("GET", key)
-        pieces = [response.read(len(piece)) for piece in paced(content[: 4 * PIECE_BYTES], seconds)]
+        pieces = [response.read(len(piece)) for piece in paced(content[: 4 * PIECE_BYTES], seconds, begin)]
         is_intact = b"".join([*pieces, response.read()]) == content
         assert is_intact, f"GET {key}: the body is incomplete or wrong"
 
@@ -180,8 +180,10 @@ class PlainClient:
                 return
 
 
-def paced(content, seconds):
-    """Yields the content in pieces, evenly over this time."""
+def paced(content, seconds, begin):
+    """Yields the content in pieces, evenly over this time from the event `begin`."""
+    begin.wait()
+
     for start in range(0, len(content), PIECE_BYTES):
         time.sleep(seconds * PIECE_BYTES / len(content))
         yield content[start : start + PIECE_BYTES]

@@ -59,6 +59,7 @@ def balancer(job, tmp_path):
 
 def restart_under_load(balancer, node, s3, large):
     """Restarts a node that serves a slow upload, a slow download and small requests. Returns the clients' errors."""
+    begin = threading.Event()
     stop = threading.Event()
     running = []
 
@@ -66,19 +67,22 @@ def restart_under_load(balancer, node, s3, large):
         clients = [stack.enter_context(load.PlainClient(balancer, s3)) for _ in range(12)]
         pool = stack.enter_context(ThreadPoolExecutor(len(clients)))
         stack.callback(stop.set)
+        stack.callback(begin.set)
 
         # Each request goes to the node with the fewest, so every node gets one transfer of each kind.
         balancer.wait_for_requests(0)
         for number, client in enumerate(clients[:3]):
-            running.append(pool.submit(client.upload_slowly, f"slow-{number}", large, UPLOAD_S))
+            running.append(pool.submit(client.upload_slowly, f"slow-{number}", large, UPLOAD_S, begin))
         balancer.wait_for_requests(1)
         for client in clients[3:6]:
-            running.append(pool.submit(client.download_slowly, "large", large, DOWNLOAD_S))
+            running.append(pool.submit(client.download_slowly, "large", large, DOWNLOAD_S, begin))
         balancer.wait_for_requests(2)
         for number, client in enumerate(clients[6:]):
             running.append(pool.submit(client.put_and_get_until, f"small-{number}", stop))
         cluster.wait_until(lambda: min(map(int, balancer.of_nodes("scur"))) > 2, "small requests on each node")
 
+        # Until now the transfers have waited, so that none ends before the restart on a slow machine.
+        begin.set()
         node.stop()
         node.start()
         balancer.wait_for_nodes()
